@@ -157,4 +157,5 @@ func consoleDevices(t *testing.T, cc *consoleCluster) {
 		f.publish()
 	})
 	t.Run("explore", func(t *testing.T) { cc.browse(t, "explore.mjs", nil) })
+	t.Run("plots", func(t *testing.T) { cc.browse(t, "plots.mjs", nil) })
 }

@@ -59,6 +59,11 @@ func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.Dashbo
 			return d, err
 		}
 	}
+	if slices.ContainsFunc(d.Panels, dashboard.NeedsVersion13) {
+		if err := b.require(feature.Version13, "saving a panel with a size, thresholds or a right axis"); err != nil {
+			return d, err
+		}
+	}
 	err := b.Documents.Change(ctx, dashboard.Kind, name, func(old string) (string, error) {
 		current, _ := dashboard.Decode(name, old) // revision 0 if there is none
 		d.Revision = current.Revision

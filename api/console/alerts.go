@@ -81,7 +81,11 @@ type alertList struct {
 }
 
 func querySuffix(v *visit) string {
-	if query := withoutEmpty(v.r.URL.Query()); len(query) > 0 {
+	query := withoutEmpty(v.r.URL.Query())
+	for _, name := range []string{"period", "from", "to"} {
+		query.Del(alertPlotPrefix + name)
+	}
+	if len(query) > 0 {
 		return "?" + query.Encode()
 	}
 	return ""

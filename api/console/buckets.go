@@ -67,10 +67,11 @@ func stepLength(step string) time.Duration {
 // first day or month is complete.
 func bucketWindow(p *panel) (window, error) {
 	w := windowOf(p)
-	if p.Step == "" {
-		return w, nil
-	}
 	w.from, w.to, _ = dashboard.Range(&p.Panel, time.Now()) // the panel is valid
+	if p.Step == "" {
+		zone, _ := time.LoadLocation(p.TZ)
+		return w.alignedIn(cmp.Or(zone, time.UTC)), nil
+	}
 	if p.Step == v1.StepAll {
 		w.step = w.to.Sub(w.from)
 		return w, nil
@@ -191,6 +192,9 @@ func (s *lineSet) addPage(page *bucketPage) bool {
 	if len(page.Unknown) > 0 {
 		s.note(clip(300, (&client.UnknownDevicesError{Devices: page.Unknown}).Error()))
 	}
+	if slices.Contains(page.Unknown, "all") {
+		s.note("leave the devices empty to select all of them")
+	}
 	p := s.panel
 	limit, noun := linesMax, "devices"
 	if p.Type == v1.PanelTable {
@@ -230,13 +234,15 @@ func (s *lineSet) add(owner string, b *ownedBucket, unit string) {
 		key := [3]string{owner, b.Sensor, agg}
 		one := s.byKey[key]
 		if one == nil {
-			one = &line{Label: owner, Unit: cmp.Or(s.panel.Unit, aggregateUnit(agg, unit))}
+			one = &line{Label: owner, device: b.DeviceID}
 			if !slices.Equal(s.panel.Sensors, []string{b.Sensor}) {
 				one.Label += " " + visible(b.Sensor)
 			}
 			if len(aggs) > 1 {
 				one.Label += " " + visible(agg)
 			}
+			untagged, _, _ := strings.Cut(b.Sensor, "{")
+			s.panel.assignAxis(one, aggregateUnit(agg, unit), b.Sensor, untagged)
 			s.byKey[key] = one
 			s.Lines = append(s.Lines, one)
 		}

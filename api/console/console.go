@@ -51,6 +51,7 @@ type Console struct {
 	mux     *http.ServeMux
 	pages   map[string]*page // by pattern
 	pacer   pacer
+	sensors sensorLists
 }
 
 // New makes a console; templates and files are read when they are first asked for.

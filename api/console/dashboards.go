@@ -17,7 +17,7 @@ func dashboardPages() []page {
 	return []page{
 		{pattern: "GET /dashboards", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
 		{pattern: "GET /dashboards/{name}", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
-		{pattern: "POST /dashboards", role: auth.Operator, title: "Dashboards", handle: savePanel},
+		{pattern: "POST /dashboards", role: auth.Operator, title: "Dashboards", handle: addToDashboards},
 		{pattern: "POST /dashboards/{name}", role: auth.Operator, title: "Dashboards", handle: changeDashboard},
 	}
 }
@@ -26,8 +26,12 @@ type dashboardPage struct {
 	All       []v1.Dashboard
 	Shown     v1.Dashboard // without a name if there is none
 	Panels    []shownPanel
-	Periods   []string
 	Variables []variable
+	Problem   string // with the time range, which is then not applied
+
+	Creating bool   // the form for a new dashboard is shown
+	NewName  string // as it was typed
+	Refusal  string
 }
 
 type shownPanel struct {
@@ -43,8 +47,19 @@ func showDashboard(v *visit) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, period := v.r.PathValue("name"), v.r.URL.Query().Get("period")
-	data := dashboardPage{All: all, Periods: panelPeriods}
+	name := v.r.PathValue("name")
+	data := dashboardPage{All: all}
+	if v.r.URL.Query().Has("new") && v.May(auth.Operator) {
+		data.Creating = true
+		return view{template: "dashboards", data: data}, nil
+	}
+	status := http.StatusOK
+	chosen, err := chosenRange(v.r.URL.Query(), "")
+	if err != nil {
+		status = http.StatusBadRequest
+		data.Problem = detail(err)
+		chosen = timeRange{}
+	}
 	if i := slices.IndexFunc(all, func(d v1.Dashboard) bool { return d.Name == name || name == "" }); i >= 0 {
 		data.Shown = all[i]
 	} else if name != "" {
@@ -54,24 +69,60 @@ func showDashboard(v *visit) (answer, error) {
 	for i, saved := range data.Shown.Panels {
 		p := panel{saved}
 		edit := p.URL("/explore", "dashboard", data.Shown.Name, "revision", strconv.FormatUint(data.Shown.Revision, 10), "panel", strconv.Itoa(i), "title", p.Title)
-		if period != "" {
-			p.Period, p.From, p.To = period, nil, nil
-		}
+		chosen.applyTo(&p)
 		if err := p.narrow(data.Variables); err != nil {
 			return nil, err
 		}
 		data.Panels = append(data.Panels, shownPanel{p, edit})
 	}
-	return view{template: "dashboards", title: data.Shown.Name, data: data}, nil
+	return view{template: "dashboards", title: data.Shown.Name, status: status, data: data}, nil
 }
 
-// savePanel adds the query of the Explore page to a dashboard, which it creates if necessary, or replaces a panel.
-func savePanel(v *visit) (answer, error) {
+// addToDashboards creates a dashboard or saves a panel. After invalid input, it shows the form again with that input.
+func addToDashboards(v *visit) (answer, error) {
 	form := v.r.PostForm
+	if form.Get("do") == "create" {
+		return createDashboard(v, strings.TrimSpace(form.Get("name")))
+	}
 	query, err := url.ParseQuery(form.Get("query"))
 	if err != nil {
 		return nil, failure(http.StatusBadRequest, "nothing was saved: invalid query (%v)", err)
 	}
+	saved, err := savePanel(v, query)
+	if err == nil || problemOf(err).Status != http.StatusBadRequest {
+		return saved, err
+	}
+	for _, name := range []string{"dashboard", "title", "revision", "panel"} {
+		query.Set(name, form.Get(name))
+	}
+	v.r.URL = &url.URL{Path: "/explore", RawQuery: query.Encode()}
+	e := readExplorer(v)
+	e.Refusal = detail(err)
+	return view{template: "explore", title: "Explore", status: http.StatusBadRequest, data: e}, nil
+}
+
+func createDashboard(v *visit, name string) (answer, error) {
+	err := dashboard.CheckName(name)
+	if err != nil {
+		err = failure(http.StatusBadRequest, "%v", err)
+	} else if _, err = v.api.Dashboard(v.ctx(), name); err == nil {
+		err = failure(http.StatusConflict, "dashboard %q exists already: choose another name", name)
+	} else if errors.Is(err, v1.ErrNotFound) {
+		_, err = v.api.PutDashboard(v.ctx(), name, v1.DashboardRequest{Revision: new(uint64(0))})
+	}
+	if err == nil {
+		return seeOther{to: dashboardPath(name), notice: "Dashboard created."}, nil
+	}
+	status := problemOf(err).Status
+	if status != http.StatusBadRequest && status != http.StatusConflict {
+		return nil, err
+	}
+	return view{template: "dashboards", status: status, data: dashboardPage{Creating: true, NewName: name, Refusal: detail(err)}}, nil
+}
+
+// savePanel adds the query of the Explore page to a dashboard, which it creates if necessary, or replaces a panel.
+func savePanel(v *visit, query url.Values) (answer, error) {
+	form := v.r.PostForm
 	p, err := validPanelOf(query)
 	if err != nil {
 		return nil, err
@@ -111,8 +162,14 @@ func changeDashboard(v *visit) (answer, error) {
 			slices.Reverse(panels[max(i-1, 0) : i+1])
 			return panels
 		})
+	case "resize":
+		return editPanels(v, name, "", func(panels []v1.Panel, i int) []v1.Panel {
+			panels[i].Width = v.r.PostForm.Get("width")
+			panels[i].Height = v.r.PostForm.Get("height")
+			return panels
+		})
 	default:
-		return nil, unknownAct(act, "up, remove, variables or delete")
+		return nil, unknownAct(act, "up, resize, remove, variables or delete")
 	}
 }
 

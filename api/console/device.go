@@ -126,6 +126,9 @@ func showDevice(v *visit) (answer, error) {
 	if err := p.describe(v.r.URL.Query()); err != nil {
 		return nil, err
 	}
+	if err := p.applyDates(v.r.URL.Query()); err != nil {
+		return nil, err
+	}
 	if p.Timeline != nil {
 		p.Timeline.read(v, p.Plot)
 	} else if p.Plot != nil && !v.refresh {

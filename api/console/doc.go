@@ -6,7 +6,8 @@
 // API, and a page can show or do nothing that its visitor could not with curl. The role of a page only decides between
 // the page and the login.
 //
-// It owns the cookies of FORMAT.md and no other state (dashboards are cluster settings): any node answers any request, and nothing runs while nobody looks.
+// It owns the cookies of FORMAT.md and no other lasting state (dashboards are cluster settings, and a slow list of sensors is kept
+// for minutes): any node answers any request, and nothing runs while nobody looks.
 //
 // Invariants:
 //

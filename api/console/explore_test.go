@@ -20,6 +20,7 @@ func TestPanelSurvivesItsURL(t *testing.T) {
 		{PromQL: "sum(a{b=\"&=+\"})\n/ 2", Period: "7d"},
 		{Sensors: []string{"a,b=c", "t °C"}, Devices: []string{"d1", "d=2"}, Agg: "max", Split: true, From: new(v1.Time(1_700_000_000_000_001)), To: new(v1.Time(1_800_000_000_000_000))},
 		{PromQL: "t", Type: v1.PanelValue, Unit: "°C"},
+		{PromQL: "t", Width: "third", Height: "large", RightAxis: []string{"a,b", "c"}, RightUnit: "%", Thresholds: v1.PanelThresholds{CriticalBelow: new(0.0), WarningAbove: new(1e-9)}},
 		{Sensors: []string{"t"}, Where: `attributes.site = "A & B"`},
 	} {
 		query, err := url.ParseQuery(panel{want}.Encoded())
@@ -40,6 +41,8 @@ func TestExploreNamesInvalidInputAndKeepsIt(t *testing.T) {
 		"sensor=t&period=1y":                     {"Invalid period"},
 		"sensor=t&devices=d1&where=anomaly":      {"not both", `value="d1"`},
 		"sensor=t&where=anomaly+and+%3Cb%3E":     {"anomaly and <mark>&lt;</mark>b&gt;"},
+		"sensor=t&warning_above=warm":            {"use a number", `value="warm"`},
+		"sensor=t&warning_above=NaN":             {"use a finite number"},
 		"sensor=t&promql=up":                     {"cannot be combined"},
 	} {
 		b.get("/explore?"+query).has(http.StatusBadRequest, append(want, "!data-lines")...)

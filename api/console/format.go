@@ -29,6 +29,7 @@ var functions = template.FuncMap{
 	"text": visible, "clip": clip, "json": indented, "code": code, "sentence": sentence, "words": words,
 	"segment": func(s any) string { return url.PathEscape(fmt.Sprint(s)) },
 	"tone":    tone, "operand": operand,
+	"dated": dated,
 	"exact": exact, "reading": reading, "score": score, "points": points, "beside": beside, "given": given, "grade": grade, "step": step,
 }
 

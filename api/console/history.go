@@ -13,11 +13,13 @@ const readingsListed = 100
 type history struct {
 	api.ReadingList
 	ID string
+	To *api.Time
 }
 
 func listReadings(v *visit) (answer, error) {
 	h, asked := history{ID: v.r.PathValue("id")}, v.r.URL.Query()
 	var err error
+	h.To, _ = timeOf(withoutEmpty(asked), "to") // the API reports an invalid one
 	h.ReadingList, err = get[api.ReadingList](v, "/api/v1/devices/"+url.PathEscape(h.ID)+"/readings", url.Values{
 		"sensor": {asked.Get("sensor")}, "to": {asked.Get("to")}, "cursor": {asked.Get("cursor")},
 		"include": {"text,bad"}, "order": {"desc"}, "limit": {strconv.Itoa(readingsListed)},

@@ -37,7 +37,15 @@ func showAlert(v *visit) (answer, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return view{template: "alert", data: describeIncident(v, &a)}, nil
+	chosen, err := chosenRange(v.r.URL.Query(), alertPlotPrefix)
+	if err != nil {
+		return nil, err
+	}
+	in := describeIncident(v, &a)
+	if in.Plot != nil {
+		chosen.applyToPlot(in.Plot)
+	}
+	return view{template: "alert", data: in}, nil
 }
 
 func describeIncident(v *visit, a *v1.Alert) *incident {

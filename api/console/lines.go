@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
@@ -25,12 +26,17 @@ type lines struct {
 	Bars  bool   `json:"bars,omitempty"`
 	Whole bool   `json:"whole,omitempty"` // one bucket covers the range
 	Zone  string `json:"zone,omitempty"`  // of the time axis, if not the browser's
+
+	Thresholds []panelThreshold `json:"thresholds,omitempty"`
 }
 
 type line struct {
 	Label string        `json:"label"`
 	Rows  [][2]v1.Float `json:"rows"` // time, value
 	Unit  string        `json:"unit,omitempty"`
+	Right bool          `json:"right,omitempty"` // the line uses the right axis
+
+	device string // if the line belongs to one
 }
 
 // stepOf returns a round step that divides a time range into at most pointsPerRow intervals.
@@ -67,6 +73,16 @@ func (w window) withStep(step time.Duration) window {
 	return w
 }
 
+// alignedIn moves the start back to a multiple of the step in the local time of a zone, where the API begins its buckets.
+func (w window) alignedIn(zone *time.Location) window {
+	_, offset := w.from.In(zone).Zone()
+	shift := time.Duration(offset) * time.Second
+	w.from = w.from.Add(shift)
+	w = w.withStep(w.step)
+	w.from = w.from.Add(-shift)
+	return w
+}
+
 func readLines(v *visit) (answer, error) {
 	p, err := validPanelOf(v.r.URL.Query())
 	if err != nil {
@@ -79,6 +95,10 @@ func readLines(v *visit) (answer, error) {
 		err = out.readSensors(v, &p)
 	}
 	out.Bars = p.Type == v1.PanelBars
+	out.Thresholds = p.thresholds()
+	if len(p.RightAxis) > 0 && len(out.Lines) > 0 && !slices.ContainsFunc(out.Lines, func(l *line) bool { return l.Right }) {
+		out.note("no series is on the right axis: name a sensor, or an entry of the legend")
+	}
 	return asJSON{out}, err
 }
 

@@ -156,5 +156,7 @@ func (m *modelView) plot(v *visit, series string) error {
 	p.From = &first.Readings[0].Time
 	*p.To += max((*p.To-*p.From)/50, v1.Time(time.Second.Microseconds()))
 	m.Plot = &panel{p}
-	return nil
+	chosen, err := chosenRange(v.r.URL.Query(), "")
+	chosen.applyTo(m.Plot)
+	return err
 }

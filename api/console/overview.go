@@ -190,3 +190,33 @@ func showShards(v *visit) (answer, error) {
 	c, err := askCluster(v)
 	return view{template: "shards", data: c}, err
 }
+
+// FullestDisk returns the node whose disk has the largest share in use, or nil if none reports its disk.
+func (c cluster) FullestDisk() *v1.Node {
+	return c.fullest(func(r *v1.NodeResources) (float64, bool) { return r.DiskShare(), r.DiskBytes > 0 })
+}
+
+// FullestMemory does so for memory. Nodes without a limit come last.
+func (c cluster) FullestMemory() *v1.Node {
+	return c.fullest(func(r *v1.NodeResources) (float64, bool) { return r.MemoryShare(), true })
+}
+
+func (c cluster) fullest(share func(*v1.NodeResources) (_ float64, known bool)) (fullest *v1.Node) {
+	var most float64
+	for i := range c.Status.Nodes {
+		n := &c.Status.Nodes[i]
+		if n.Resources == nil {
+			continue
+		}
+		if used, known := share(n.Resources); known && (fullest == nil || used > most) {
+			fullest, most = n, used
+		}
+	}
+	return fullest
+}
+
+// WriteRisk says which loss would stop writes, unless they survive that of any zone.
+func (c cluster) WriteRisk() string { return c.Status.WriteRisk() }
+
+// SurvivesZoneLoss reports whether the headroom after the loss of a zone applies.
+func (c cluster) SurvivesZoneLoss() bool { return c.Status.SurvivesZoneLoss() }

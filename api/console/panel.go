@@ -9,14 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
-
-var panelPeriods = []string{"5m", "15m", "1h", "6h", "24h", "7d", "30d", "365d"}
 
 // panel is a query of the Explore page or of a dashboard. Its URL parameters are named after the fields of v1.Panel.
 type panel struct{ v1.Panel }
@@ -26,7 +23,7 @@ func panelOf(query url.Values) (p panel, err error) {
 	query = withoutEmpty(query)
 	p.Panel = v1.Panel{
 		PromQL: strings.ReplaceAll(query.Get("promql"), "\r\n", "\n"), Where: strings.TrimSpace(query.Get("where")), Agg: query.Get("agg"),
-		Sensors: slices.Compact(slices.Sorted(slices.Values(query["sensor"]))), Split: query.Has("split"), Period: query.Get("period"),
+		Sensors: slices.Compact(slices.Sorted(slices.Values(query["sensor"]))), Split: query.Has("split"),
 		Devices: strings.FieldsFunc(strings.Join(query["devices"], ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }),
 	}
 	// The form also submits the fields of the other types.
@@ -37,13 +34,9 @@ func panelOf(query url.Values) (p panel, err error) {
 	} else if err := p.readOptions(query); err != nil {
 		return p, err
 	}
-	if p.From, err = timeOf(query, "from"); err == nil {
-		p.To, err = timeOf(query, "to")
-	}
-	if p.From != nil || p.To != nil {
-		p.Period = ""
-	}
-	return p, err
+	chosen, err := timeRangeOf(query, "")
+	chosen.applyTo(&p)
+	return p, cmp.Or(err, p.readAppearance(query))
 }
 
 // readOptions reads the unit, and is the inverse of dashboard.BucketOptions.
@@ -61,22 +54,6 @@ func (p *panel) readOptions(query url.Values) (err error) {
 		}
 	}
 	return nil
-}
-
-// timeOf reads a date in the zone tz. A time without an offset is UTC, as the form says.
-func timeOf(query url.Values, name string) (*v1.Time, error) {
-	if !query.Has(name) {
-		return nil, nil
-	}
-	zone, err := time.LoadLocation(query.Get("tz"))
-	if err != nil || len(query.Get(name)) != len(time.DateOnly) {
-		zone = time.UTC
-	}
-	t, err := v1.ParseTimeIn(query.Get(name), zone)
-	if err != nil {
-		return nil, failure(http.StatusBadRequest, "%s: %v", name, err)
-	}
-	return &t, nil
 }
 
 // validPanelOf is panelOf for a query that is about to run or be saved.
@@ -100,6 +77,7 @@ func (p panel) values() url.Values {
 	query.Set("type", string(p.Type))
 	query.Set("unit", p.Unit)
 	maps.Copy(query, dashboard.BucketOptions(&p.Panel))
+	p.addAppearance(query)
 	if p.Split {
 		query.Set("split", "1")
 	}

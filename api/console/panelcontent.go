@@ -37,6 +37,9 @@ type panelValue struct {
 	Label, Text, Unit string
 	Condition         string  // why a latest value is not in force
 	Time              v1.Time // of a reading; 0 for the result of an expression
+	Device            string  // to which the label links
+	Bucket            string  // of an aggregate
+	Tone, Exceeds     string  // by the thresholds of the panel
 }
 
 type panelTable struct {
@@ -46,6 +49,7 @@ type panelTable struct {
 
 type panelRow struct {
 	Labels []string
+	Device string       // to which the label of an aggregated series links
 	Values []panelValue // by column
 	Time   v1.Time      // of the oldest reading
 }
@@ -141,9 +145,12 @@ func (c *panelContent) readValues(v *visit) error {
 	}
 	for i := range readings {
 		r := &readings[i]
-		value := panelValue{Label: c.labelOf(r), Text: reading(r.Reading), Time: r.Time, Condition: r.Condition}
+		value := panelValue{Label: c.labelOf(r), Text: reading(r.Reading), Time: r.Time, Condition: r.Condition, Device: r.DeviceID}
 		if r.Text == nil && !isBoolean(&r.Reading) {
 			value.Unit = cmp.Or(c.Unit, r.Unit)
+		}
+		if r.Text == nil && r.Condition == "" {
+			value = c.grade(value, float64(r.Value))
 		}
 		c.Values = append(c.Values, value)
 		if i == 0 || readings[i-1].DeviceID != r.DeviceID {
@@ -195,16 +202,23 @@ func (c *panelContent) readAggregates(v *visit) error {
 }
 
 func (c *panelContent) addLine(one *line, times []v1.Float) {
-	row := panelRow{Labels: []string{one.Label}, Values: make([]panelValue, len(times))}
+	row := panelRow{Labels: []string{one.Label}, Device: one.device, Values: make([]panelValue, len(times))}
 	for _, point := range one.Rows {
 		if i := slices.Index(times, point[0]); i >= 0 {
-			row.Values[i] = panelValue{Text: number(float64(point[1])), Unit: one.Unit}
+			row.Values[i] = c.numeric(float64(point[1]), one.Unit)
 		}
 	}
 	c.Table.Rows = append(c.Table.Rows, row)
 	last := one.Rows[len(one.Rows)-1]
-	label := strings.TrimSuffix(one.Label+" · "+c.bucketName(last[0]), " · ")
-	c.Values = append(c.Values, panelValue{Label: label, Text: number(float64(last[1])), Unit: one.Unit})
+	value := c.numeric(float64(last[1]), one.Unit)
+	value.Label = one.Label
+	value.Device = one.device
+	value.Bucket = c.bucketName(last[0])
+	c.Values = append(c.Values, value)
+}
+
+func (c *panelContent) numeric(value float64, unit string) panelValue {
+	return c.grade(panelValue{Text: number(value), Unit: unit}, value)
 }
 
 // bucketName returns "" for the bucket of the whole period.
@@ -243,10 +257,30 @@ func (c *panelContent) evaluateValues(v *visit) error {
 			row.Labels = append(row.Labels, s.Labels[name])
 		}
 		for _, point := range s.Points {
-			row.Values = append(row.Values, panelValue{Label: seriesLabel(s.Labels, names), Text: number(point.Value), Unit: c.Unit})
+			value := c.numeric(point.Value, c.Unit)
+			value.Label = seriesLabel(s.Labels, names)
+			value.Device = s.Labels[deviceLabel]
+			row.Values = append(row.Values, value)
 		}
 		c.Values = append(c.Values, row.Values...)
 		c.Table.Rows = append(c.Table.Rows, row)
 	}
 	return err
+}
+
+// Localized shows the name of a bucket in the zone of the browser, unless the panel names a zone.
+func (c *panelContent) Localized(name string) any {
+	if c.TZ == "" && c.Step != "" {
+		return dated(name)
+	}
+	return visible(name)
+}
+
+// Bounds returns the start and end from which the time picker moves, or nil for the latest readings, which have no range.
+func (c *panelContent) Bounds() []v1.Time {
+	if dashboard.Instant(c.Type) && c.Latest() {
+		return nil
+	}
+	from, to, _ := dashboard.Range(&c.Panel, time.Now()) // the panel is valid
+	return []v1.Time{v1.Time(from.UnixMicro()), v1.Time(to.UnixMicro())}
 }

@@ -47,17 +47,23 @@ type plot struct {
 
 	Thresholds []threshold `json:"thresholds,omitempty"`
 
+	Chosen *plotRange `json:"chosen,omitempty"` // in the time picker; it replaces the plot's own range
+
 	Now    int64 `json:"now,omitempty"` // if set, a silence up to the present is shown
 	Latest int64 `json:"latest,omitempty"`
 	Old    bool  `json:"-"` // the latest reading is more than an hour old
 }
 
+// plotRange is the Period of static/plot.js.
+type plotRange struct {
+	From  int64 `json:"from"`
+	To    int64 `json:"to"`
+	Fixed bool  `json:"fixed,omitempty"`
+}
+
 func newPlot(device, sensor string) *plot {
 	return &plot{Series: "/devices/" + url.PathEscape(device) + "/series", Device: device, Sensor: sensor}
 }
-
-// Periods are those that can be chosen.
-func (p *plot) Periods() []string { return plotPeriods }
 
 // Settings is the plot for an attribute.
 func (p *plot) Settings() (string, error) {
@@ -107,6 +113,7 @@ type series struct {
 	Learning  api.Float      `json:"learning"`          // time of the last of them that came during the warm-up, or null
 	Rollups   bool           `json:"rollups,omitempty"` // the first rows stand for expired readings
 	Invalid   bool           `json:"invalid,omitempty"` // readings were left out
+	Omitted   int            `json:"omitted,omitempty"` // readings that downsampling has dropped
 	Whole     bool           `json:"whole"`
 	More      bool           `json:"more"`
 	Next      string         `json:"next"`
@@ -135,6 +142,7 @@ func readSeries(v *visit) (answer, error) {
 		return nil, err
 	}
 	out := series{Rows: make([][6]api.Float, 0, len(list.Readings)), Learning: api.Float(math.NaN()), Whole: list.Whole, More: list.More, Next: list.Next, Peers: []peerLine{}}
+	out.Omitted = list.Omitted
 	for _, r := range list.Readings {
 		if r.Invalid {
 			out.Invalid = true

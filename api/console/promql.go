@@ -48,7 +48,8 @@ func (l *lines) evaluate(v *visit, p *panel) error {
 	}
 	names, omitted := distinguishingLabels(shown), 0
 	for _, s := range shown {
-		one := &line{Label: cmp.Or(seriesLabel(s.Labels, names), clip(60, visible(p.PromQL))), Rows: [][2]v1.Float{}, Unit: p.Unit}
+		one := &line{Label: cmp.Or(seriesLabel(s.Labels, names), clip(60, visible(p.PromQL))), Rows: [][2]v1.Float{}}
+		p.assignAxis(one, "", slices.Collect(maps.Values(s.Labels))...)
 		for _, p := range s.Points {
 			if math.IsNaN(p.Value) || math.IsInf(p.Value, 0) {
 				omitted++

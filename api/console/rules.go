@@ -141,7 +141,11 @@ func (e *ruleEditor) backtest(v *visit) error {
 			e.Plot.Devices = append(e.Plot.Devices, a.DeviceID)
 		}
 	}
-	return nil
+	chosen, err := chosenRange(v.r.URL.Query(), "")
+	if chosen.dated() { // the period is that of the backtest
+		chosen.applyTo(e.Plot)
+	}
+	return err
 }
 
 // Around is the URL of the readings around an alert.

@@ -65,7 +65,7 @@ func (t *timeline) Middle() v1.Time { return t.From + (t.To-t.From)/2 }
 
 // read fills the timeline for the sensor and period of a plot. Long periods are too costly to read on every refresh.
 func (t *timeline) read(v *visit, p *plot) {
-	if t.Live = p.Before > 0; v.refresh && !t.Live {
+	if t.Live = p.Before > 0 && p.Chosen == nil; v.refresh && !t.Live {
 		return
 	}
 	if err := t.chooseRange(v, p); err != nil {
@@ -93,8 +93,10 @@ func (t *timeline) read(v *visit, p *plot) {
 func (t *timeline) chooseRange(v *visit, p *plot) (err error) {
 	if !t.Live {
 		t.From, t.To = v1.Time(p.From*1000), v1.Time((p.To+1)*1000)
-		if from := v.r.URL.Query().Get("from"); from != "" {
-			t.From, err = v1.ParseTime(from)
+		chosen, err := timeRangeOf(v.r.URL.Query(), "") // in microseconds, to continue exactly after the last change
+		if chosen.From != nil {
+			t.From = *chosen.From
+			t.To = *cmp.Or(chosen.To, new(v1.Time(p.Chosen.To*1000)))
 		}
 		return err
 	}

@@ -49,6 +49,20 @@ type Panel struct {
 	Top          int      `json:"top,omitempty"`
 	Bottom       int      `json:"bottom,omitempty"`
 	Partial      bool     `json:"partial,omitempty"`
+
+	Width      string          `json:"width,omitempty" doc:"quarter, third, half or full; default: quarter for a value, otherwise half, widened to fill the row"`
+	Height     string          `json:"height,omitempty" doc:"small or large; omit it for the medium height"`
+	Thresholds PanelThresholds `json:"thresholds,omitzero" required:"false" doc:"lines on the left axis of a plot, or the colours of values"`
+	RightAxis  []string        `json:"right_axis,omitempty" doc:"series that a plot draws on a second axis, by sensor, name in the legend or value of a PromQL label"`
+	RightUnit  string          `json:"right_unit,omitempty" doc:"replaces unit for these series"`
+}
+
+// PanelThresholds are the limits beyond which a panel marks a value.
+type PanelThresholds struct {
+	WarningAbove  *float64 `json:"warning_above,omitempty"`
+	CriticalAbove *float64 `json:"critical_above,omitempty"`
+	WarningBelow  *float64 `json:"warning_below,omitempty"`
+	CriticalBelow *float64 `json:"critical_below,omitempty"`
 }
 
 // DashboardRequest is the body of PUT /api/v1/dashboards/{name}.

@@ -1,11 +1,13 @@
 // A plot of several series, with its legend. chart.js draws.
-import {Chart, tones} from './chart.js';
+import {Chart, brief, tones} from './chart.js';
 import {getJSON} from './live.js';
 import {clamped, keyed} from './range.js';
 import {local} from './times.js';
 
+/** @import {Threshold} from './chart.js' */
 /** @import {Outcome} from './panels.js' */
 /** @import {Range} from './range.js' */
+/** @import {Tip} from './tooltip.js' */
 /**
  * The type lines of lines.go. Times are milliseconds.
  * @typedef {object} Lines
@@ -13,15 +15,16 @@ import {local} from './times.js';
  * @property {number} to
  * @property {number} step
  * @property {boolean} live
- * @property {{label: string, unit?: string, rows: [time: number, value: number][]}[]} lines
+ * @property {{label: string, unit?: string, right?: boolean, rows: [time: number, value: number][]}[]} lines
  * @property {string[]} notes
  * @property {boolean} [bars]
  * @property {boolean} [whole]
  * @property {string} [zone]
+ * @property {Threshold[]} [thresholds]
  */
 
-/** @param {number} value */
-const brief = (value) => String(Number(value.toPrecision(Math.min(15, Math.max(5, Math.ceil(Math.log10(Math.abs(value) + 1)) + 1)))));
+/** @param {{unit?: string}[]} lines */
+const commonUnit = (lines) => (lines.every((l) => l.unit === lines[0].unit) ? lines[0]?.unit : undefined);
 
 export class Comparison {
 	/** @type {?Lines} */ #data = null;
@@ -38,7 +41,11 @@ export class Comparison {
 	constructor(figure, zoom) {
 		this.#figure = figure;
 		const area = this.#part('.plot-area');
-		this.#chart = new Chart(area, {sensor: '', lines: true}, (i) => this.#point(i === null ? null : this.#times[i]), (from, to) => zoom(clamped(from, to)));
+		this.#chart = new Chart(area, {sensor: '', lines: true}, {
+			point: (i) => this.#point(i === null ? null : this.#times[i]),
+			select: (from, to) => zoom(clamped(from, to)),
+			describe: (_i, nearest) => nearest && this.#tip(nearest.line.index, nearest.row),
+		});
 		area.addEventListener('keydown', (e) => {
 			const i = keyed(e, this.#times, this.#pointed);
 			if (i === null) return;
@@ -118,14 +125,28 @@ export class Comparison {
 		return zone ? new Date(time).toLocaleString('sv', {timeZone: zone}) : local(new Date(time));
 	}
 
+	/**
+	 * @param {number} index of a line
+	 * @param {[number, number]} row
+	 * @returns {Tip}
+	 */
+	#tip(index, [time, value]) {
+		const {label = '', unit = ''} = this.#data?.lines[index] ?? {};
+		return {time: this.#heading(time), name: label, text: `${brief(value)} ${unit}`.trim(), tone: `var(--series-${index % tones})`};
+	}
+
 	#draw() {
 		const all = this.#data?.lines ?? [];
 		const lines = all.map((l, index) => ({...l, index})).filter((l) => this.#alone === null || l.label === this.#alone);
 		this.#times = [...new Set(lines.flatMap((l) => l.rows.map((r) => r[0])))].sort((a, b) => a - b);
-		const {bars, whole, zone, step = 0} = this.#data ?? {};
-		const unit = lines.every((l) => l.unit === lines[0].unit) ? lines[0]?.unit : undefined;
-		this.#chart.show({rows: [], anomalies: [], peers: [], lines, times: this.#times, range: this.#drawnRange(), step, bars, whole, zone, unit});
-		this.#figure.querySelectorAll('.legend button').forEach((button, i) => button.setAttribute('aria-pressed', String(all[i].label === this.#alone)));
+		const {bars, whole, zone, thresholds, step = 0} = this.#data ?? {};
+		const unit = commonUnit(lines.filter((l) => !l.right));
+		const rightUnit = commonUnit(lines.filter((l) => l.right));
+		this.#chart.show({rows: [], anomalies: [], peers: [], lines, times: this.#times, range: this.#drawnRange(), step, bars, whole, zone, unit, rightUnit, thresholds});
+		this.#figure.querySelectorAll('.legend button').forEach((button, i) => {
+			button.setAttribute('aria-pressed', String(all[i].label === this.#alone));
+			button.classList.toggle('right', Boolean(all[i].right));
+		});
 		this.#point(this.#times.includes(this.#pointed ?? NaN) ? this.#pointed : null);
 	}
 

@@ -1,8 +1,8 @@
-// Loads and refreshes each <figure data-lines> and <figure data-panel>. All panels of a page zoom together.
+// Loads and refreshes each <figure data-lines> and <figure data-panel>. All panels of a page follow its time picker.
 import {Comparison} from './lines.js';
 import {Failure, every, getPage} from './live.js';
 import {morph} from './morph.js';
-import {instant, moved} from './range.js';
+import {follow, withRange, zoom} from './picker.js';
 
 /** @import {Range} from './range.js' */
 /** @typedef {{live: boolean, step: number, caption: string}} Outcome of a query; step is its resolution in milliseconds */
@@ -10,9 +10,6 @@ import {instant, moved} from './range.js';
 const refreshMinMs = 5000; // a refresh runs the whole query again
 const refreshMaxMs = 300_000;
 const timelineSteps = 400;
-
-/** @type {?Range} null until the user zooms */
-let zoomed = null;
 
 /** Values, a table or a timeline, which the node renders. */
 class Rendered {
@@ -25,7 +22,7 @@ class Rendered {
 
 	/** @returns {?Range} */
 	get range() {
-		const {from, to} = /** @type {?HTMLElement} */ (this.#content.querySelector('.states'))?.dataset ?? {};
+		const {from, to} = this.#content.dataset;
 		return from && to ? [Date.parse(from), Date.parse(to)] : null;
 	}
 
@@ -37,7 +34,7 @@ class Rendered {
 	async read(url, signal) {
 		const page = await getPage(url, signal);
 		morph(this.#content, /** @type {Element} */ (page.querySelector('.panel-content')));
-		const [from, to] = this.range ?? [0, 0];
+		const [from, to] = this.#content.querySelector('.states') && this.range || [0, 0];
 		return {live: 'current' in this.#content.dataset, step: (to - from) / timelineSteps, caption: ''};
 	}
 
@@ -48,6 +45,7 @@ class Rendered {
 
 class Panel {
 	#asking = new AbortController();
+	/** @type {?Range} */ #zoomed = null;
 	#due = Infinity; // time of the next refresh
 	#figure;
 	#caption;
@@ -65,8 +63,12 @@ class Panel {
 		return this.#view.range;
 	}
 
-	/** Loads the current range, and shows a failure in the caption. */
-	async load() {
+	/**
+	 * Loads a range, and shows a failure in the caption.
+	 * @param {?Range} range null is that of the panel's query
+	 */
+	async load(range) {
+		this.#zoomed = range;
 		this.#figure.setAttribute('aria-busy', 'true');
 		this.#caption.textContent = 'Loading…';
 		await this.#fetch().catch(() => {}); // the next refresh reports it, too
@@ -80,7 +82,7 @@ class Panel {
 		this.#asking.abort();
 		const {signal} = this.#asking = new AbortController(), caption = this.#caption;
 		const url = new URL(this.#figure.dataset.lines ?? this.#figure.dataset.panel ?? '', location.href), began = Date.now();
-		if (zoomed) ['from', 'to'].forEach((name, i) => url.searchParams.set(name, instant(zoomed?.[i] ?? 0)));
+		url.search = withRange(url.search, this.#zoomed);
 		this.#due = Infinity;
 		try {
 			const data = await this.#view.read(url.href, signal);
@@ -102,26 +104,9 @@ class Panel {
 	}
 }
 
-const figures = /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-lines], [data-panel]'));
-const panels = [...figures].map((figure) => new Panel(figure));
-
-/**
- * Changes the range of all panels. The document gets the event "sluice:range" with it as its detail.
- * @param {?Range} range null is that of each panel's query
- */
-function zoom(range) {
-	zoomed = range;
-	document.dispatchEvent(new CustomEvent('sluice:range', {detail: range}));
-	for (const panel of panels) void panel.load();
-}
-
-for (const button of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-move]'))) {
-	button.addEventListener('click', () => {
-		const range = zoomed ?? panels.find((p) => p.range)?.range;
-		zoom(range ? moved(range, button.dataset.move) : null);
-	});
-}
-for (const panel of panels) {
-	void panel.load();
+for (const figure of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('[data-lines], [data-panel]'))) {
+	const panel = new Panel(figure);
+	follow({range: () => panel.range, show: (range) => void panel.load(range)});
+	void panel.load(null);
 	every(() => panel.refresh(), refreshMinMs);
 }

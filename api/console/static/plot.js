@@ -1,10 +1,12 @@
 // Makes a plot of each <figure data-plot>: asks for its readings, follows new ones, and moves through time. chart.js draws.
 import {Chart, outside, written} from './chart.js';
 import {every, getJSON} from './live.js';
-import {clamped, instant, keyed, moved} from './range.js';
+import {follow, zoom} from './picker.js';
+import {clamped, instant, keyed} from './range.js';
 import {local} from './times.js';
 
 /** @import {Anomaly, Forecast, ForecastPoint, Peer, Row, Silence, Threshold} from './chart.js' */
+/** @import {Tip} from './tooltip.js' */
 /**
  * The type plot of plot.go. Times are milliseconds.
  * @typedef {object} Settings
@@ -24,8 +26,9 @@ import {local} from './times.js';
  * @property {number} [now] by the clock of the node; the plot then ends at the present
  * @property {number} [latest] time of the latest reading
  * @property {Threshold[]} [thresholds]
+ * @property {Period} [chosen] in the time picker when the page was loaded
  */
-/** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, invalid?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
+/** @typedef {{rows: Row[], learning: ?number, rollups?: boolean, invalid?: boolean, omitted?: number, estimated?: boolean, whole: boolean, more: boolean, next: string, anomalies: Anomaly[], peers: Peer[], problem?: string}} Series */
 /** @typedef {{from?: number, to?: number, before?: number, limit?: number, fixed?: boolean}} Period what is not fixed moves on with new readings */
 
 const steps = 400; // into which a period is thinned out, with up to three readings each
@@ -38,6 +41,26 @@ function describeForecast([, ...numbers]) {
 	const step = Math.max((numbers[4] - numbers[3]) / 10, 1e-6 * Math.abs(numbers[0]), 1e-15);
 	const [value, low80, high80, low95, high95] = numbers.map((v) => written(v, step));
 	return `forecast ${value} (80%: ${low80} to ${high80}; 95%: ${low95} to ${high95})`;
+}
+
+/**
+ * Drops the rows that have left a moving range, with their share of the omitted readings.
+ * @param {Series} series
+ * @param {number} from
+ */
+function dropBefore(series, from) {
+	const kept = series.rows.filter((r) => r[0] >= from);
+	if (series.omitted && kept.length < series.rows.length) {
+		series.omitted = Math.round(series.omitted * kept.length / series.rows.length);
+		series.estimated = true;
+	}
+	series.rows = kept;
+}
+
+/** @param {Series} series */
+function countReadings({rows, omitted, estimated}) {
+	const drawn = `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}`;
+	return omitted ? `${drawn} drawn of ${estimated ? 'about ' : ''}${(rows.length + omitted).toLocaleString('en')}` : drawn;
 }
 
 class Plot {
@@ -64,28 +87,34 @@ class Plot {
 		this.#figure = figure;
 		this.#period = this.#settings = /** @type {Settings} */ (JSON.parse(figure.dataset.plot ?? ''));
 		const area = this.#part('.plot-area');
-		this.#chart = new Chart(area, this.#settings, (i) => this.#point(i === null ? undefined : this.#stops[i]), (from, to) => this.#zoom(clamped(from, to)));
+		this.#chart = new Chart(area, this.#settings, {
+			point: (i) => this.#point(i === null ? undefined : this.#stops[i]),
+			select: (from, to) => zoom(clamped(from, to)),
+			describe: (i) => this.#tip(this.#stops[i]),
+		});
 		area.addEventListener('keydown', (e) => this.#key(e));
 		area.addEventListener('focus', () => this.#part('.plot-reading').setAttribute('aria-live', 'polite'));
 		area.addEventListener('blur', () => this.#part('.plot-reading').removeAttribute('aria-live'));
-		for (const button of figure.querySelectorAll('button')) button.addEventListener('click', () => this.#move(button.dataset.move));
+		follow({range: () => this.#range, show: (range) => (range ? this.#zoom(range) : void this.#reset())});
 		void this.#reset();
 		every(() => this.#follow(), 1000);
 	}
 
 	/** Shows the initial period. With a forecast, that is its horizon, and twice as long before it. */
 	async #reset() {
-		if (!this.#settings.forecast) return void this.#load(this.#settings);
+		const {chosen} = this.#settings;
+		if (!this.#settings.forecast) return void this.#load(chosen ?? this.#settings);
 		this.#busy = true;
 		this.#figure.setAttribute('aria-busy', 'true');
 		try {
 			const {latest, points} = this.#forecast = /** @type {Forecast} */ (await getJSON(this.#settings.forecast));
 			const end = points[points.length - 1][0];
 			this.#noForecast = '';
-			this.#zoom(clamped(latest - 2 * (end - latest), end));
+			if (chosen) void this.#load(chosen);
+			else this.#zoom(clamped(latest - 2 * (end - latest), end));
 		} catch (err) {
 			[this.#forecast, this.#noForecast] = [undefined, `No forecast: ${/** @type {Error} */ (err).message}.`];
-			void this.#load({before: steps});
+			void this.#load(chosen ?? {before: steps});
 		}
 	}
 
@@ -161,6 +190,8 @@ class Plot {
 			...got, rows: have.rows.concat(got.rows), learning: got.learning ?? have.learning, peers: [...lines].map(([device, rows]) => ({device, rows})),
 			rollups: got.rollups ?? have.rollups,
 			invalid: got.invalid ?? have.invalid,
+			omitted: (have.omitted ?? 0) + (got.omitted ?? 0),
+			estimated: have.estimated,
 			anomalies: [...new Map([...have.anomalies, ...got.anomalies].map((a) => [a.id, a])).values()],
 		};
 	}
@@ -190,7 +221,7 @@ class Plot {
 		if (from !== undefined && to !== undefined) {
 			const on = fixed ? 0 : Math.max(0, newest - to);
 			this.#range = [from + on, to + on];
-			series.rows = series.rows.filter((r) => r[0] >= from + on);
+			dropBefore(series, from + on);
 		} else {
 			if (!limit) series.rows = series.rows.slice(-(before ?? page));
 			const oldest = series.rows[0]?.[0] ?? newest, end = Math.max(newest, from ?? 0); // a silence opens after the last reading
@@ -235,10 +266,10 @@ class Plot {
 
 	/** Says in words what the plot shows. */
 	#caption() {
-		const {rows, learning, rollups, invalid, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
+		const {rows, learning, rollups, invalid, omitted, whole, problem, anomalies} = this.#series, values = rows.map((r) => r[1]);
 		const shown = anomalies.filter((a) => Date.parse(a.opened) <= this.#range[1]).length;
 		const caption = this.#part('figcaption'), {boolean, rule} = this.#settings;
-		const extent = boolean || rule ? '' : ` from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
+		const extent = boolean || rule ? '' : `${omitted ? ',' : ''} from ${Math.min(...values)} to ${Math.max(...values)}, ${rows.filter(outside).length} outside the band`;
 		caption.classList.toggle('failed', Boolean(problem || this.#noForecast));
 		if (this.#settings.forecast) {
 			caption.textContent = [problem && `Some data could not be loaded: ${problem}.`, this.#noForecast, this.#forecast?.summary].filter(Boolean).join(' ');
@@ -252,12 +283,12 @@ class Plot {
 		caption.textContent = [
 			problem && `Some data could not be loaded: ${problem}.`,
 			rows.length === 0 && !problem && 'No readings in this period.',
-			rows.length > 0 && `${rows.length.toLocaleString('en')} ${rows.length === 1 ? 'reading' : 'readings'}${extent}; ${shown} ${shown === 1 ? 'alert' : 'alerts'}.`,
+			rows.length > 0 && `${countReadings(this.#series)}${extent}; ${shown} ${shown === 1 ? 'alert' : 'alerts'}.`,
 			silence && `${silence.text}.`,
 			...(this.#settings.thresholds ?? []).map((t) => `Threshold of ${t.rule}: ${t.value}.`),
 			invalid && 'Invalid readings are left out.',
 			rollups && 'Older readings have expired: their lowest and highest values come from hourly rollups, without exact times.',
-			rows.length > steps / 2 && this.#step > 0 && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
+			omitted && 'Dense data is downsampled to the lowest, highest and most anomalous readings.',
 			learning !== null && learning === rows.at(-1)?.[0] && 'The detector is still learning: it raises no alerts during the first 200 readings.',
 			!boolean && learning !== null && learning >= this.#range[0] && learning !== rows.at(-1)?.[0] && `The detector was learning until ${local(new Date(learning))}; the band stays wide for a while afterwards.`,
 			!boolean && !whole && 'The band is computed from recent history only and may differ from the one used for detection.',
@@ -271,9 +302,19 @@ class Plot {
 		const {anomaly, from = 0} = this.#settings, {rows} = this.#series;
 		const told = row ?? (anomaly && !this.#settings.comparison ? rows.find((r) => r[0] >= from) : undefined) ?? rows.at(-1), line = this.#part('.plot-reading');
 		if (!told) return line.replaceChildren();
-		const predicted = this.#forecast?.points.find((p) => p === told);
-		const text = `${local(new Date(told[0]))}: ${predicted ? describeForecast(predicted) : this.#describe(/** @type {Row} */ (told))}`;
+		const tip = this.#tip(told);
+		const text = `${tip.time}: ${tip.text}`;
 		if (line.textContent !== text) line.textContent = text;
+	}
+
+	/**
+	 * @param {Row | ForecastPoint} row
+	 * @returns {Tip}
+	 */
+	#tip(row) {
+		const predicted = this.#forecast?.points.find((p) => p === row);
+		const text = predicted ? describeForecast(predicted) : this.#describe(/** @type {Row} */ (row));
+		return {time: local(new Date(row[0])), name: this.#settings.sensor, text};
 	}
 
 	/** @param {Row} row */
@@ -292,14 +333,6 @@ class Plot {
 		if (i === null) return;
 		this.#chart.pointAt(rows[i][0]);
 		this.#point(rows[i]);
-	}
-
-	/** @param {string} [how] */
-	#move(how) {
-		const {fixed, from: a, to: b} = this.#period; // a second click counts from the first, whose answer may be on its way
-		const range = moved(fixed && a !== undefined && b !== undefined ? [a, b] : this.#range, how);
-		if (range) this.#zoom(range);
-		else void this.#reset();
 	}
 
 	/** @param {[number, number]} range */

@@ -25,6 +25,12 @@ func TestCheck(t *testing.T) {
 		{"a", []v1.Panel{{Title: "t", PromQL: "t[5m]"}}, "cannot be plotted"},
 		{"a", []v1.Panel{{Title: "t", Sensors: []string{"t"}, Where: "batery < 1"}}, "character 1"},
 		{"a", []v1.Panel{{Title: "t", Sensors: []string{"t"}, Period: "1h", From: new(v1.Time(1))}}, "not both"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", Width: "wide"}}, "unknown width"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", Height: "9"}}, "unknown height"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", Thresholds: v1.PanelThresholds{WarningAbove: new(9.0), CriticalAbove: new(8.0)}}}, "critical_above (8) is less than"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", Type: v1.PanelTimeline, Thresholds: v1.PanelThresholds{WarningAbove: new(9.0)}}}, "cannot have thresholds"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", Type: v1.PanelTable, RightAxis: []string{"t"}}}, "only lines and bars"},
+		{"a", []v1.Panel{{Title: "t", PromQL: "t", RightUnit: "%"}}, "requires a series"},
 	} {
 		text, err := Encode(&v1.Dashboard{Panels: c.panels})
 		if err == nil {

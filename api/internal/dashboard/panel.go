@@ -39,7 +39,7 @@ func CheckQuery(p *v1.Panel) error {
 	if _, _, err := Range(p, time.Now()); err != nil {
 		return err
 	}
-	if err := checkType(p); err != nil {
+	if err := cmp.Or(checkType(p), checkAppearance(p)); err != nil {
 		return err
 	}
 	if p.PromQL == "" {

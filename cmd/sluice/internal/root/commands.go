@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clustercmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/controlcmd"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/dashboardcmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/datacmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/devicecmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/edgecmd"
@@ -51,6 +52,7 @@ type Commands struct {
 	Export     datacmd.ExportCmd     `cmd:"" role:"viewer" help:"Export readings and attributes as CSV or Parquet."`
 	Import     datacmd.ImportCmd     `cmd:"" role:"viewer" help:"Import readings from a file."`
 	Simulate   datacmd.SimulateCmd   `cmd:"" role:"viewer" help:"Publish readings from simulated devices."`
+	Dashboard  dashboardcmd.Cmd      `cmd:"" help:"Build and share dashboards of the web console."`
 	Trace      datacmd.TraceCmd      `cmd:"" role:"viewer" help:"Trace messages, and explain why data is missing."`
 	Sensor     datacmd.SensorCmd     `cmd:"" help:"List sensors, and suggest their types and intervals."`
 	Rule       datacmd.RuleCmd       `cmd:"" help:"Manage alert rules."`

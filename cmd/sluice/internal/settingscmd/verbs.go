@@ -27,6 +27,8 @@ var routes = map[string]struct {
 	"peers":    {nil, (*client.Client).DeletePeers, "comparison %s is deleted\n"},
 	"sink":     {nil, deleteConnector(v1.ConnectorSink), "sink %s deleted\n"},
 	"source":   {nil, deleteConnector(v1.ConnectorSource), "source %s deleted\n"},
+
+	"dashboard": {nil, (*client.Client).RemoveDashboard, "dashboard %s deleted\n"},
 }
 
 func deleteConnector(d v1.ConnectorDirection) func(*client.Client, context.Context, string) error {
