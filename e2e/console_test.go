@@ -45,6 +45,10 @@ func TestConsoleWithADatabaseOverTLS(t *testing.T) {
 	awaitFlushed(t, cc.Cluster)
 	f.bandIsTheShards()
 	f.findings()
+	testenv.Eventually(t, "the status has the size of the database", func() bool {
+		st, err := cc.admin.Status(t.Context())
+		return err == nil && st.Storage.Bytes != nil && *st.Storage.Bytes > 1<<20
+	})
 	cc.browse(t, "production.mjs", nil)
 }
 

@@ -51,21 +51,25 @@ func (s *Status) SurvivesZoneLoss() bool {
 	if s.Tolerance != "" {
 		return s.Tolerance == ToleratesZone
 	}
-	down := func(n Node) bool { return n.State == NodeDead || n.State == NodeSuspect }
-	return s.ZoneSafe && !slices.ContainsFunc(s.Nodes, down)
+	return s.ZoneSafe && !s.hasNodeDown()
 }
 
-// WriteRisk says which loss would stop writes. It is empty if they survive that of any zone, or if the tolerance is unknown.
+// WriteRisk says which further loss would stop writes. It is empty if none would, if the tolerance is unknown, and for an intact
+// cluster that is too small to be zone safe, which has an alarm instead.
 func (s *Status) WriteRisk() string {
 	switch {
 	case s.Tolerance == WritesStopped:
 		return "writes have stopped for the shards without a quorum"
-	case s.Tolerance == ToleratesNothing && s.ZoneSafe:
-		return "another loss stops writes: some shards have no working replica to spare"
+	case !s.ZoneSafe && !s.hasNodeDown():
+		return ""
 	case s.Tolerance == ToleratesNothing:
-		return "the loss of one node can stop writes: some shards have no working replica to spare"
+		return "another loss stops writes: some shards have no working replica to spare"
 	case s.Tolerance == ToleratesNode:
-		return "the loss of a zone can stop writes, but that of one node cannot"
+		return "the loss of a zone would now stop writes, but that of one node would not"
 	}
 	return ""
+}
+
+func (s *Status) hasNodeDown() bool {
+	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.State == NodeDead || n.State == NodeSuspect })
 }

@@ -145,7 +145,7 @@ export class Chart {
 		const times = (least, tick) => [least, tick, day, null, day, null, null, null, 1];
 		this.#u = new uPlot({
 			width: area.clientWidth, height: area.clientHeight, ms: 1, legend: {show: false},
-			padding: [12, () => (this.#hasRightAxis ? 0 : 38), 0, 0], // half a date fits to the right
+			padding: [() => (this.#picture.silence ? 22 : 12), () => (this.#hasRightAxis ? 0 : 38), 0, 0], // half a date fits to the right
 			tzDate: (time) => (this.#picture.zone ? uPlot.tzDate(new Date(time), this.#picture.zone) : new Date(time)),
 			scales: {x: {range: () => whole(this.#picture.range ?? [0, 1])}, y: {range: () => this.#extent(false)}, right: {range: () => this.#extent(true)}},
 			series: [{}, ...['y', 'right'].map((scale) => ({scale, paths: () => null, points: {show: false}, stroke: () => color('--accent')}))],
@@ -286,7 +286,7 @@ export class Chart {
 	 * @returns {number} the least distance of ticks, so that none falls between two buckets of bars
 	 */
 	#tickSpace(length, width) {
-		return Math.max(96, this.#picture.bars ? 0.9 * width * this.#picture.step / length : 0);
+		return Math.max(86, this.#picture.bars ? 0.9 * width * this.#picture.step / length : 0);
 	}
 
 	/** @param {number} time where the cursor goes */
@@ -443,12 +443,8 @@ export class Chart {
 		const right = bbox.left + bbox.width;
 		Object.assign(ctx, {globalAlpha: 0.1, fillStyle: color('--warn'), font: `${12 * px}px system-ui, sans-serif`, textAlign: 'right', textBaseline: 'top'});
 		ctx.fillRect(left, bbox.top, right - left, bbox.height);
-		const inset = 4 * px; // below the strip of alerts
-		const label = /** @type {const} */ ([silence.text, right - inset, bbox.top + inset, bbox.width - 2 * inset]);
-		Object.assign(ctx, {globalAlpha: 1, strokeStyle: color('--surface'), lineWidth: 3 * px});
-		ctx.setLineDash([]);
-		ctx.strokeText(...label);
-		ctx.fillText(...label);
+		ctx.globalAlpha = 1;
+		ctx.fillText(silence.text, right, 2 * px, bbox.width); // the padding keeps it above the strip of alerts
 	}
 
 	/** @param {UPlot} u */

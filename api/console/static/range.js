@@ -1,5 +1,6 @@
 // Time ranges and keys that plot.js and lines.js share. Times are milliseconds.
 const [first, last] = [0, Date.UTC(2262, 0)]; // times that readings can have
+const longest = 3659 * 86_400_000; // the pages accept 3660 days
 
 /** @typedef {[from: number, to: number]} Range */
 
@@ -13,7 +14,7 @@ export const instant = (time) => new Date(time).toISOString();
  * @returns {Range}
  */
 export function clamped(from, to) {
-	from = Math.max(first, Math.min(last, Math.floor(from)));
+	from = Math.max(first, Math.min(last, Math.floor(Math.max(from, to - longest))));
 	return [from, Math.min(Math.max(Math.ceil(to), from + 10), last + 10)];
 }
 

@@ -64,7 +64,7 @@ check('a dashboard is created, styled, zoomed and shared', async () => {
 	const [from, to] = await hourOfOvens(page);
 	await page.getByLabel('From').fill(berlin(from));
 	await page.getByLabel('To', {exact: true}).fill(berlin(to));
-	await page.getByRole('button', {name: 'Show dates'}).click();
+	await page.getByRole('button', {name: 'Show', exact: true}).click();
 	await page.getByRole('button', {name: 'Zoom in'}).click();
 	assert.equal(Date.parse(parameter(page, 'from')), from + 15 * 60_000);
 	assert.equal(await page.locator('.picker [aria-current]').count(), 0, 'the tab Saved is no longer current');
