@@ -55,6 +55,11 @@ var asked = map[string]string{
 	"nodes usage":         "",
 	"clients prune":       "--prefix p",
 	"job prune":           "-", // only lists as long as no job matches
+	"dashboard add":       "-", // it needs to read the dashboard: TestDashboardIsBuiltAndSharedOnTheCommandLine in e2e
+	"dashboard list":      "",
+	"dashboard link":      "d",
+	"dashboard show":      "d",
+	"dashboard delete":    "d",
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
 	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule delete": "r", "anomalies rule test": "t>1",

@@ -28,7 +28,7 @@ import (
 type Commands struct {
 	ShowVersion kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 
-	Dev        servercmd.DevCmd        `cmd:"" section:"Nodes and configuration" help:"Run a local development cluster."`
+	Dev        servercmd.DevCmd        `cmd:"" section:"Nodes, settings and cluster" help:"Run a local development cluster."`
 	SmokeTest  servercmd.SmokeCmd      `cmd:"" help:"Check that a local cluster stores and returns data."`
 	Node       servercmd.NodeCmd       `cmd:"" help:"Run one node in the foreground."`
 	Apply      settingscmd.ApplyCmd    `cmd:"" role:"operator" help:"Apply rules, policies and other settings from files."`
@@ -37,7 +37,7 @@ type Commands struct {
 	Probe      servercmd.ProbeCmd      `cmd:"" role:"anybody" help:"Check a node's liveness or readiness."`
 	Kubernetes servercmd.KubernetesCmd `cmd:"" help:"Run the pod lifecycle hooks of the Helm chart."`
 
-	Status    clustercmd.StatusCmd    `cmd:"" role:"viewer" section:"Cluster operations" help:"Show nodes, shards, alarms and message counts."`
+	Status    clustercmd.StatusCmd    `cmd:"" role:"viewer" help:"Show nodes, shards, alarms and message counts."`
 	Top       clustercmd.TopCmd       `cmd:"" role:"viewer" help:"Monitor throughput, latency and backlog."`
 	Cluster   clustercmd.ClusterCmd   `cmd:"" help:"Create, secure, upgrade or recover a cluster; set its replicas."`
 	Nodes     clustercmd.NodesCmd     `cmd:"" help:"List, remove or evict nodes."`
