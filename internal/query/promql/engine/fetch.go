@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/promql/partial"
 	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
@@ -45,7 +45,7 @@ func (s *splitter) fetch(ctx context.Context, expr parser.Expr, aggregation *par
 	if len(request) > requestBytesMax {
 		return nil, fmt.Errorf("the scalar operands need more than %d MiB: increase the step", requestBytesMax>>20)
 	}
-	var mu sync.Mutex
+	var mu slowlock.Mutex
 	result := partial.New(aggregation, g)
 	ids := (&pushdown.Query{Selectors: selectors}).DeviceIDs()
 	atOnce := shardsAtOnce

@@ -7,11 +7,11 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/query/promql/partial"
 	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -27,7 +27,7 @@ type querier struct {
 	*evaluation
 	cluster Cluster
 
-	mu      sync.Mutex // guards the rest and the evaluation while shards answer
+	mu      slowlock.Mutex // guards the rest and the evaluation while shards answer
 	devices map[string][]labels.Label
 	series  int
 	samples int
