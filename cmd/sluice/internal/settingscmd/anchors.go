@@ -6,31 +6,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// merge adds the missing keys of a map, or of a list of maps of which the first has precedence. It reports false for other values.
-func merge(object map[string]any, value any) bool {
-	sources, isList := value.([]any)
-	if !isList {
-		sources = []any{value}
-	}
-	for _, source := range sources {
-		fields, ok := source.(map[string]any)
-		if !ok {
-			return false
-		}
-		for name, value := range fields {
-			if _, set := object[name]; !set {
-				object[name] = value
-			}
-		}
-	}
-	return true
-}
-
 func hasAnchors(n *yaml.Node) bool {
 	return n.Anchor != "" || n.Alias != nil || slices.ContainsFunc(n.Content, hasAnchors)
 }
 
-// expand returns a copy without anchors, aliases and merges, which keeps order and comments. file.value must have accepted the node.
+// expand returns a copy without anchors, aliases and merges, which keeps order and comments. yamljson.Reader.Value must have accepted the node.
 func expand(n *yaml.Node) *yaml.Node {
 	if n.Alias != nil {
 		return expand(n.Alias)

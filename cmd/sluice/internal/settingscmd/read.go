@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -19,13 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
+	"github.com/sluice-iot/sluice/internal/lib/yamljson"
 )
-
-// aliasNodesMax bounds the values that aliases add to a file, since they multiply.
-const aliasNodesMax = 1_000_000
-
-// listLinesMax is the index from which a list omits consecutive line numbers, which would double the size of a large group.
-const listLinesMax = 1000
 
 // reader turns files into a request.
 type reader struct {
@@ -76,51 +68,37 @@ func (r *reader) readPath(path string, named bool) error {
 // file is the state of parsing one file.
 type file struct {
 	*reader
-	name    string
-	lines   []string
-	paths   map[string]int // of the current document
-	aliased int
-	aliases []*yaml.Node // being expanded
+	*yamljson.Reader
+	name  string
+	lines []string
 }
-
-func (f *file) errorAt(line int, format string, args ...any) error {
-	return fmt.Errorf("%s:%d: %s", f.name, line, fmt.Sprintf(format, args...))
-}
-
-var syntaxError = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
 
 func (r *reader) parse(name, text string) {
-	f := &file{reader: r, name: name, lines: strings.Split(text, "\n")}
-	for documents := yaml.NewDecoder(strings.NewReader(text)); ; {
-		var document yaml.Node
-		if err := documents.Decode(&document); errors.Is(err, io.EOF) {
+	f := &file{reader: r, Reader: yamljson.NewReader(name, text), name: name, lines: strings.Split(text, "\n")}
+	for {
+		root, err := f.Next()
+		if root == nil && err == nil {
 			return
 		} else if err != nil {
-			// This parser names the line where the enclosing block begins, and yamldoc the line of the mistake.
-			m := syntaxError.FindStringSubmatch(err.Error())
-			err = fmt.Errorf("%s:%s: invalid YAML: %s", name, cmp.Or(m[1], "1"), m[2])
-			r.problems = append(r.problems, cmp.Or(yamldoc.SyntaxError(name, text), err))
+			r.problems = append(r.problems, err)
 			return
 		}
-		if root := document.Content[0]; root.Tag != "!!null" {
-			if err := f.document(root); err != nil {
-				r.problems = append(r.problems, err)
-			}
+		if err := f.document(root); err != nil {
+			r.problems = append(r.problems, err)
 		}
 	}
 }
 
 func (f *file) document(root *yaml.Node) error {
-	f.paths = map[string]int{}
-	value, err := f.value(root, "")
+	value, err := f.Value(root, "")
 	if err != nil {
 		return err
 	}
 	fields, _ := value.(map[string]any)
 	if fields["kind"] == nil {
-		return f.errorAt(root.Line, "kind is missing: a setting has the keys kind, name and spec")
+		return f.ErrorAt(root.Line, "kind is missing: a setting has the keys kind, name and spec")
 	}
-	s := v1.Setting{SettingID: v1.SettingID{Kind: strings.ToLower(fmt.Sprint(fields["kind"]))}, File: f.name, Lines: f.paths}
+	s := v1.Setting{SettingID: v1.SettingID{Kind: strings.ToLower(fmt.Sprint(fields["kind"]))}, File: f.name, Lines: f.Lines}
 	var kind v1.SettingKind // the cluster reports an unknown one
 	if i := slices.IndexFunc(f.kinds, func(k v1.SettingKind) bool { return k.Name == s.Kind }); i >= 0 {
 		kind = f.kinds[i]
@@ -132,18 +110,18 @@ func (f *file) document(root *yaml.Node) error {
 		case key.Value == "renamed_from":
 			s.RenamedFrom = cmp.Or(value.Alias, value).Value
 			if s.RenamedFrom == "" {
-				return f.errorAt(key.Line, "renamed_from must be one earlier name")
+				return f.ErrorAt(key.Line, "renamed_from must be one earlier name")
 			}
 		case key.Value == "spec" && kind.Text && value.Kind == yaml.MappingNode && value.Style != yaml.FlowStyle && hasAnchors(value):
 			text, err := yaml.Marshal(expand(value))
 			if err != nil {
-				return f.errorAt(key.Line, "expand aliases: %v", err)
+				return f.ErrorAt(key.Line, "expand aliases: %v", err)
 			}
 			fields["spec"] = string(text)
 		case key.Value == "spec" && kind.Text:
 			fields["spec"] = f.text(key, value, fields["spec"])
 		case key.Value != "spec" && key.Value != "kind":
-			return f.errorAt(key.Line, "unknown key %.80q: a setting has the keys kind, name and spec; indent its fields below spec with spaces", key.Value)
+			return f.ErrorAt(key.Line, "unknown key %.80q: a setting has the keys kind, name and spec; indent its fields below spec with spaces", key.Value)
 		}
 	}
 	spec, _ := fields["spec"].(map[string]any)
@@ -164,7 +142,7 @@ func (f *file) document(root *yaml.Node) error {
 func (f *file) text(key, node *yaml.Node, value any) any {
 	switch {
 	case node.Style == yaml.LiteralStyle:
-		f.paths["text"] = node.Line + 1
+		f.Lines["text"] = node.Line + 1
 		return value
 	case cmp.Or(node.Alias, node).Kind == yaml.ScalarNode:
 		return value
@@ -172,7 +150,7 @@ func (f *file) text(key, node *yaml.Node, value any) any {
 		text, _ := json.Marshal(value) // it was built as JSON
 		return string(text)
 	}
-	f.paths["text"] = key.Line + 1
+	f.Lines["text"] = key.Line + 1
 	var b strings.Builder
 	for _, line := range f.lines[min(key.Line, len(f.lines)):] {
 		content := strings.TrimLeft(line, " ")
@@ -183,66 +161,6 @@ func (f *file) text(key, node *yaml.Node, value any) any {
 		b.WriteString(line[min(indent, node.Column-1):] + "\n")
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
-}
-
-// value converts a node to JSON. Only JSON's own numbers are numbers, so that the device 007 keeps its ID.
-func (f *file) value(n *yaml.Node, path string) (_ any, err error) {
-	if len(f.aliases) > 0 {
-		f.aliased += 1 + len(n.Value)/16
-	}
-	switch {
-	case f.aliased > aliasNodesMax || slices.Contains(f.aliases, n) || strings.Count(path, ".") > yamldoc.DepthMax:
-		return nil, f.errorAt(n.Line, "too many aliases or levels of nesting")
-	case n.Kind == yaml.AliasNode:
-		f.aliases = append(f.aliases, n)
-		defer func() { f.aliases = f.aliases[:len(f.aliases)-1] }()
-		return f.value(n.Alias, path)
-	case !strings.HasPrefix(n.Tag, "!!"):
-		return nil, f.errorAt(n.Line, "YAML tags are not supported: put a value that begins with ! in quotes")
-	case n.Kind == yaml.MappingNode:
-		return f.object(n, path)
-	case n.Kind == yaml.SequenceNode:
-		list := make([]any, len(n.Content))
-		for i := 0; i < len(list) && err == nil; i++ {
-			at := path + "." + strconv.Itoa(i)
-			if i < listLinesMax || n.Content[i].Line != n.Content[i-1].Line+1 {
-				f.paths[at] = n.Content[i].Line
-			}
-			list[i], err = f.value(n.Content[i], at)
-		}
-		return list, err
-	case n.Tag == "!!null":
-		return nil, nil
-	case n.Tag == "!!bool":
-		return strings.EqualFold(n.Value, "true"), nil
-	case (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(n.Value)):
-		return json.Number(n.Value), nil
-	}
-	return n.Value, nil
-}
-
-func (f *file) object(n *yaml.Node, path string) (map[string]any, error) {
-	object, own := map[string]any{}, map[string]bool{}
-	for pair := range slices.Chunk(n.Content, 2) {
-		key := pair[0]
-		at := strings.TrimPrefix(path+"."+key.Value, ".")
-		if key.Kind != yaml.ScalarNode {
-			return nil, f.errorAt(key.Line, "invalid key: put a value that begins with {{ in quotes")
-		} else if own[key.Value] {
-			return nil, f.errorAt(key.Line, "duplicate key %.80q: remove it, or separate settings with a line ---", key.Value)
-		}
-		own[key.Value], f.paths[at] = true, key.Line
-		value, err := f.value(pair[1], at)
-		if err != nil {
-			return nil, err
-		}
-		if key.Tag != "!!merge" {
-			object[key.Value] = value
-		} else if !merge(object, value) {
-			return nil, f.errorAt(key.Line, "<< takes a map or a list of maps")
-		}
-	}
-	return object, nil
 }
 
 // resolve adds the secrets that a field refers to. A relative path starts at the file that has it.
@@ -262,7 +180,7 @@ func (f *file) resolve(value any, path string) error {
 			}
 			secret := strings.TrimRight(yamldoc.Text(text), "\n")
 			if err != nil || secret == "" {
-				return f.errorAt(f.paths[path], "read secret: %v", cmp.Or(err, fmt.Errorf("%s is empty", name)))
+				return f.ErrorAt(f.Lines[path], "read secret: %v", cmp.Or(err, fmt.Errorf("%s is empty", name)))
 			}
 			object[key], f.request.Secrets["file:"+name] = name, secret
 		default:
