@@ -14,6 +14,7 @@ type Abilities struct {
 	DeviceSorter        DeviceSorter        // of Reader
 	FinalCounter        FinalCounter        // of Commands
 	FitnessProbe        FitnessProbe        // of Probes
+	MappingTester       MappingTester       // of Mappings
 	Publisher           Publisher           // of Topics
 	QuarantineReplayer  QuarantineReplayer  // of Quarantine
 	RetentionResumer    RetentionResumer    // of Retention
@@ -41,6 +42,7 @@ func newAbilities(b *Backend) Abilities {
 	a.DeviceSorter = ability.Of(a.DeviceSorter, b.Reader)
 	a.FinalCounter = ability.Of(a.FinalCounter, b.Commands)
 	a.FitnessProbe = ability.Of(a.FitnessProbe, b.Probes)
+	a.MappingTester = ability.Of(a.MappingTester, b.Mappings)
 	a.Publisher = ability.Of(a.Publisher, b.Topics)
 	a.QuarantineReplayer = ability.Of(a.QuarantineReplayer, b.Quarantine)
 	a.RetentionResumer = ability.Of(a.RetentionResumer, b.Retention)

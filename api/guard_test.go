@@ -88,6 +88,7 @@ var needed = map[auth.Role]string{
 		PUT /api/v1/dashboards/{name}, DELETE /api/v1/dashboards/{name},
 		POST /api/v1/receivers/{name}/test, POST /api/v1/silences, DELETE /api/v1/silences/{id}, POST /api/v1/anomalies/{id}/ack, POST /api/v1/anomalies/{id}/unack,
 		POST /api/v1/alerts/ack, POST /api/v1/settings,
+		POST /api/v1/mappings/test,
 		POST /api/v1/sites, POST /api/v1/sites/{id}/code, PATCH /api/v1/sites/{id}, DELETE /api/v1/sites/{id},
 		GET /api/v1/claims, POST /api/v1/claims, DELETE /api/v1/claims/{name},
 		POST /api/v1/nodes/{id}/drain, DELETE /api/v1/nodes/{id}/drain`,

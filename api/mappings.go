@@ -41,5 +41,6 @@ func (s *Server) mappingRoutes(mux *http.ServeMux) {
 			}
 			return m.PutMapping(ctx, name, rules)
 		})
+	s.mappingTestRoute(mux)
 	deleteRoute(c, "Delete a mapping; messages on its topics then go only to subscribers", m.RemoveMapping)
 }

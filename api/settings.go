@@ -103,6 +103,9 @@ func (s *Server) readApplyRequest(w http.ResponseWriter, r *http.Request, p *par
 	if body.More() { // reading to the end also lifts the deadline for the body
 		return nil, nil, invalid("the request has more than one JSON value")
 	}
+	if req.Edit && s.Who(r).Scope != nil {
+		return nil, nil, newProblem(http.StatusForbidden, "an edit uses the stored secrets, which limited access does not allow: use sluice apply")
+	}
 	if review := s.backend.Abilities.SettingsReview; review != nil && req.PruneOwned {
 		owned, err := review.OwnedKinds(r.Context(), req.Owner)
 		if err != nil {

@@ -173,6 +173,7 @@ func New(logger *slog.Logger, cfg Config, deps Deps) *Backend {
 	b.serveSamples()
 	b.serveComparisons()
 	b.serveWatches()
+	b.serveMappingTests()
 	refusals.Handle(b.Nodes, func(_ context.Context, client string) ([]policy.Refusal, error) {
 		return b.Deps.Policies.Refusals(client), nil
 	})
@@ -221,6 +222,7 @@ func (b *Backend) Abilities(services SettingServices) api.Abilities {
 	out := api.Abilities{
 		AlertEnds: b, AlertRules: b, DeviceSorter: b, Publisher: b, QuarantineReplayer: b,
 		RetentionResumer: b, Rules: b, SensorLister: b, Users: b,
+		MappingTester:    b,
 		AttributesReview: settings, SecretFields: settings, SettingsReview: settings,
 	}
 	if b.Database != nil {

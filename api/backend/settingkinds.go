@@ -71,6 +71,10 @@ func (d declared) receiverKind() *apply.Kind {
 	}, apply.Store[v1.ReceiverRequest]{
 		Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
 		Rename: renameIn(alertlog.ReceiversSettings), Selectors: []string{"match.*"},
+		Harmless: []string{
+			"match", "interval", "repeat", "group_by", "group_wait", "console_url", "time_zone", "anomaly_budget", "summary_at", "from", "to",
+			"content_type", "max_alerts", "headers", "template", "secret", "password", "oauth_client_secret",
+		},
 		Set: func(ctx context.Context, name string, r v1.ReceiverRequest) error {
 			return errorOf(receivers.PutReceiver(ctx, name, r))
 		},
@@ -125,6 +129,7 @@ func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {
 		},
 		Delete: func(ctx context.Context, name string) error { return connectors.Delete(ctx, direction, name) },
 		Rename: renameIn(string(direction) + "s"), Selectors: []string{"subject"},
+		Harmless: []string{"topic", "stream", "subject", "domain", "filters", "compression", "from", "group", "mapping_topic", "password", "token"},
 	})
 }
 

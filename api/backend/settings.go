@@ -80,7 +80,7 @@ func (d declared) allKinds() apply.Kinds { return d.begin(&v1.ApplyRequest{}, ap
 func (d declared) Kinds() (list []v1.SettingKind) {
 	for _, k := range d.allKinds() {
 		k.Owners = d.current()
-		list = append(list, k.SettingKind)
+		list = append(list, withHelp(k.SettingKind))
 	}
 	return list
 }

@@ -26,6 +26,11 @@ func (c *Client) PutMapping(ctx context.Context, name string, rules []byte) erro
 	return c.putText(ctx, "/api/v1/mappings/"+url.PathEscape(name), rules)
 }
 
+// TestMapping reads recent messages with rules, and saves nothing.
+func (c *Client) TestMapping(ctx context.Context, req v1.MappingTestRequest) (v1.MappingTest, error) {
+	return sendRepeatable[v1.MappingTest](ctx, c, http.MethodPost, "/api/v1/mappings/test", req)
+}
+
 // RemoveMapping removes one; v1.ErrNotFound when there is none.
 func (c *Client) RemoveMapping(ctx context.Context, name string) error {
 	return c.act(ctx, http.MethodDelete, "/api/v1/mappings/"+url.PathEscape(name))

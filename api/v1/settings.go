@@ -15,6 +15,17 @@ type SettingKind struct {
 	Text     bool      `json:"text,omitempty" doc:"spec is a string with a YAML document"`
 	Secrets  []string  `json:"secrets,omitempty" doc:"fields of spec that take references: {env: NAME}, {file: PATH} or {value: TEXT}"`
 	Owners   bool      `json:"owners,omitempty" doc:"owners are recorded; false until an upgrade from 1.0 is finished"`
+
+	Description string         `json:"description,omitempty"`
+	Guide       string         `json:"guide,omitempty" example:"guides/rules.md" doc:"page of the manual"`
+	Example     string         `json:"example,omitempty" doc:"a spec as YAML"`
+	Fields      []SettingField `json:"fields,omitempty" doc:"top-level fields of spec, unless it is a text"`
+}
+
+// SettingField is a field of a spec.
+type SettingField struct {
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
 }
 
 // SettingKindList answers GET /api/v1/settings.
@@ -65,6 +76,8 @@ type ApplyRequest struct {
 	TakeOver   []string `json:"take_over,omitempty" doc:"owners from which the settings of the request may be taken; none stands for no owner"`
 
 	ConfirmEffects []EffectType `json:"confirm_effects,omitempty" doc:"allow only the effects of these types; note is not allowed"`
+
+	Edit bool `json:"edit,omitempty" doc:"the settings are edited exports: they keep their owners, and a reference without a value keeps the stored secret unless its destination changes"`
 }
 
 // NoOwner stands for the absence of an owner in ApplyRequest.TakeOver and SettingChange.TakenFrom.

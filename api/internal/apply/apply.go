@@ -79,6 +79,7 @@ type plan struct {
 	changes   []Change
 	risks     []risk
 	result    v1.ApplyResult
+	withheld  bool // the error of an edit could have quoted a stored secret
 }
 
 // Run applies a request. It returns v1.ErrInvalid with one line per mistake, or v1.ErrConflict for a risk without
@@ -93,7 +94,11 @@ func Run(ctx context.Context, documents *settings.Settings, begin func() Session
 	for attempt := 1; ; attempt++ {
 		ctx, tx := documents.Begin(ctx)
 		p := &plan{ApplyRequest: req, Session: begin(), documents: documents, tx: tx}
-		if err := p.run(ctx); !errors.Is(err, meta.ErrVersion) || attempt == attemptsMax {
+		err := p.run(ctx)
+		if p.withheld {
+			return p.result, explainWithheld(settings.Committed(ctx), documents, begin(), req, err)
+		}
+		if !errors.Is(err, meta.ErrVersion) || attempt == attemptsMax {
 			return p.result, err
 		}
 	}
@@ -132,10 +137,13 @@ func (p *plan) note(s *step, err error) error {
 	if !isMistake(err) {
 		return err
 	}
-	if s.secrets.borrowed && s.secrets.blind { // the text has only placeholders
+	switch {
+	case !s.secrets.borrowed, s.secrets.blind && p.Edit:
+	case s.secrets.blind: // the text has only placeholders
 		err = errors.Join(err, errors.New(s.secrets.missing.Error()))
-	} else if s.secrets.borrowed {
+	default:
 		err = s.secrets.missing
+		p.withheld = p.Edit
 	}
 	if p.mistakes = append(p.mistakes, locate(&s.Setting, err)...); len(p.mistakes) >= mistakesMax {
 		p.mistakes = append(p.mistakes[:mistakesMax], "further errors are omitted")
@@ -227,7 +235,7 @@ func (p *plan) collectKind(ctx context.Context, k *Kind, steps map[string]*step)
 				continue
 			}
 			s.before = l.stored[s.oldName()]
-			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind, literalReferences: p.LiteralReferences}
+			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind, literalReferences: p.LiteralReferences, edit: p.Edit}
 			p.steps = append(p.steps, s)
 			p.claim(l, s)
 		}

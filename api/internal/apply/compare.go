@@ -46,6 +46,9 @@ func (p *plan) checkSecrets(s *step, same bool) error {
 	case missing == nil:
 	case p.Mode == Blind:
 		p.warn(s.SettingID, missing.Error()+", so its value is not checked")
+	case p.Edit:
+		s.secrets.borrowed = false // these messages quote no spec
+		return s.checkKeptSecrets()
 	case same:
 		p.warn(s.SettingID, missing.Error()+", so the stored secret is kept")
 	default:

@@ -7,5 +7,6 @@
 // Before the commit, [Session.Review] sees the resulting state of all kinds. Routes that change one setting use the same dry run
 // for their warnings, and so does validation without a cluster.
 //
-// Secrets enter as references and leave as references. The package has no state.
+// Secrets enter as references and leave as references. An edit keeps the stored ones, unless they could then reach another
+// server or become visible. The package has no state.
 package apply

@@ -40,6 +40,8 @@ type Store[T any] struct {
 	Holders func(context.Context) (map[string][]string, error)
 	// NeverPruned is for a setting that the cluster creates itself, and that files therefore lack.
 	NeverPruned bool
+	// Harmless are the fields that cannot send a secret field to another server. An edit of any other needs the secrets again.
+	Harmless []string
 }
 
 // Review lists the consequences of a change.
@@ -61,6 +63,7 @@ type Kind struct {
 func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 	k := &Kind{SettingKind: info, spec: reflect.TypeFor[T]()}
 	k.Text, k.ReadRole = k.spec.Kind() == reflect.String, cmp.Or(k.ReadRole, auth.Viewer)
+	k.Fields = fieldsOf(k.spec)
 	typed := func(text json.RawMessage) (spec T) {
 		_ = json.Unmarshal(text, &spec) // it is absent, or has passed conform
 		return spec
@@ -84,6 +87,7 @@ func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 		Selectors:   s.Selectors,
 		Holders:     s.Holders,
 		NeverPruned: s.NeverPruned,
+		Harmless:    s.Harmless,
 		Review: func(ctx context.Context, name string, before, after json.RawMessage) (Review, error) {
 			if s.Review == nil {
 				return Review{}, nil
@@ -92,6 +96,21 @@ func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 		},
 	}
 	return k
+}
+
+// fieldsOf describes the fields of a spec by their tags.
+func fieldsOf(spec reflect.Type) (fields []v1.SettingField) {
+	if spec.Kind() != reflect.Struct {
+		return nil
+	}
+	for _, f := range reflect.VisibleFields(spec) {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name != "" && name != "-" {
+			description := cmp.Or(f.Tag.Get("doc"), strings.ReplaceAll(f.Tag.Get("enum"), ",", ", "))
+			fields = append(fields, v1.SettingField{Name: name, Description: description})
+		}
+	}
+	return fields
 }
 
 // Kinds are in the order in which they are applied: a kind follows those that it refers to.

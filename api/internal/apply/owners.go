@@ -73,6 +73,8 @@ func (l *ledger) names() []string {
 
 func (p *plan) checkOwner() error {
 	switch {
+	case p.Edit && (p.Owner != "" || len(p.Prune)+len(p.TakeOver) > 0):
+		return Invalid("", "an edit keeps the owners: omit owner, prune and take_over")
 	case p.Owner == "" && p.PruneOwned:
 		return Invalid("", "prune_owned requires an owner")
 	case p.Owner == "":
@@ -148,7 +150,7 @@ func (p *plan) checkForeign(s *step, changes bool) error {
 	switch {
 	case s.foreign == "", !changes && p.Owner == "":
 		return nil
-	case p.single():
+	case p.single(), p.Edit:
 		p.warn(s.SettingID, "it belongs to "+s.foreign+", whose next apply reverts this change")
 		return nil
 	}
@@ -177,6 +179,9 @@ func (p *plan) recordOwners(ctx context.Context) error {
 }
 
 func (p *plan) recordOwner(owners ownership.Owners, s *step) {
+	if owner, recorded := owners[s.from]; recorded && p.Edit {
+		owners[s.Name] = owner
+	}
 	delete(owners, s.from)
 	switch shared := s.kind.shared(); {
 	case shared && s.deletes: // see forgetShared
@@ -186,7 +191,7 @@ func (p *plan) recordOwner(owners ownership.Owners, s *step) {
 		}
 	case s.after == nil:
 		delete(owners, s.Name)
-	case s.foreign == "":
+	case s.foreign == "" && !p.Edit:
 		owners[s.Name] = p.Owner
 	}
 }

@@ -114,16 +114,31 @@ type resolver struct {
 	literalReferences bool
 	// warnings name the references that were not expanded.
 	warnings []string
+	// edit is v1.ApplyRequest.Edit.
+	edit bool
+	// kept has the stored secrets that texts have borrowed, by variable. keptFields has the paths of the fields that did.
+	kept       map[string]string
+	keptFields []string
+}
+
+// unset reports a variable without a value. An edit has no environment.
+func (r *resolver) unset(path, variable string) error {
+	if r.edit {
+		return Invalid(path, "the secret %.200s needs a value", variable)
+	}
+	return Invalid(path, "the environment variable %.200s is not set", variable)
 }
 
 // texts resolves the references within the texts of a spec.
 func (r *resolver) texts(spec any, before json.RawMessage, stored func() map[string]string) (_ any, err error) {
+	r.kept = map[string]string{}
+	r.keptFields = nil
 	resolve := func(reference string) string {
 		env := variableOf(reference)
 		if secret := r.values["env:"+env]; secret != "" {
 			return secret
 		}
-		r.missing = Invalid("spec", "the environment variable %.200s is not set", env)
+		r.missing = r.unset("spec", env)
 		if r.blind {
 			r.borrowed = true
 			return reference
@@ -133,6 +148,7 @@ func (r *resolver) texts(spec any, before json.RawMessage, stored func() map[str
 			err = r.missing
 		}
 		r.borrowed = true
+		r.kept[env] = secret
 		return secret
 	}
 	spec = redact.Leaves(spec, func(leaf any) any {
@@ -192,7 +208,7 @@ func (r *resolver) resolve(value, stored any, path string) (any, error) {
 	if len(object) == 1 && object["value"] != nil {
 		return object["value"], nil
 	}
-	for source, problem := range map[string]string{"env": "the environment variable %.200s is not set", "file": "the file %.200s was not sent"} {
+	for _, source := range []string{"env", "file"} {
 		name, ok := object[source].(string)
 		if !ok || len(object) > 1 {
 			continue
@@ -200,13 +216,17 @@ func (r *resolver) resolve(value, stored any, path string) (any, error) {
 		if secret := r.values[source+":"+name]; secret != "" {
 			return secret, nil
 		}
-		r.missing = Invalid(path, problem, name)
+		r.missing = r.unset(path, name)
+		if source == "file" {
+			r.missing = Invalid(path, "the file %.200s was not sent", name)
+		}
 		if r.blind {
 			return placeholderFor(path), nil
 		}
 		if stored == nil {
 			return nil, r.missing
 		}
+		r.keptFields = append(r.keptFields, strings.TrimPrefix(path, "spec."))
 		return stored, nil
 	}
 	return object, r.fields(object, stored, slices.Sorted(maps.Keys(object)), path) // headers
