@@ -30,6 +30,9 @@ type Receiver = alertapi.Receiver
 // ReceiverStatus covers the time since its node began to send notifications.
 type ReceiverStatus = alertapi.ReceiverStatus
 
+// Delivery is an attempt to notify a receiver.
+type Delivery = alertapi.Delivery
+
 // ReceiverList answers GET /api/v1/receivers.
 type ReceiverList = alertapi.ReceiverList
 

@@ -124,6 +124,20 @@ type ReceiverStatus struct {
 	Held          int    `json:"held,omitempty" doc:"anomalies that wait for the daily summary"`
 	Refused       int    `json:"refused,omitempty" doc:"waiting alerts that the receiver refuses while it accepts others"`
 	RefusedAlerts string `json:"refused_alerts,omitempty" doc:"IDs and devices of up to ten of them"`
+
+	Since  *apitype.Time `json:"since,omitempty" doc:"when the node began to send; the counters and times cover nothing earlier"`
+	Recent []Delivery    `json:"recent,omitempty" doc:"the latest 20 attempts, newest first; consecutive equal failures are one entry"`
+}
+
+// Delivery is an attempt to notify a receiver.
+type Delivery struct {
+	Time      apitype.Time `json:"time"`
+	Delivered bool         `json:"delivered"`
+	Alerts    int          `json:"alerts"`
+	AlertID   string       `json:"alert_id,omitempty" doc:"the first of the alerts; absent for a cluster alarm"`
+	Subject   string       `json:"subject" doc:"its device, or the subject of a cluster alarm"`
+	Error     string       `json:"error,omitempty" doc:"also set if only some recipients have accepted a mail"`
+	Attempts  int          `json:"attempts"`
 }
 
 // ReceiverList answers GET /api/v1/receivers.

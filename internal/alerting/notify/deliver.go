@@ -172,6 +172,7 @@ func (w *worker) finish(ctx context.Context, req *request) {
 	if !out.delivered || out.partial {
 		w.noteFailure(out)
 	}
+	w.remember(req)
 	switch {
 	case out.delivered:
 		w.succeed(req)

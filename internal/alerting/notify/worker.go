@@ -66,6 +66,7 @@ func startWorker(ctx context.Context, s *Service, name string) *worker {
 	}
 	w.id = s.config().idOf(name)
 	w.began = time.Now()
+	w.status.Since = new(timeOf(s.deps.Now()))
 	w.status.Node = string(s.deps.Node)
 	ctx, w.cancel = context.WithCancel(ctx)
 	s.metrics.add(name)
