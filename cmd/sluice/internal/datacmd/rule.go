@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -119,12 +120,17 @@ func printRules(rules ...v1.Rule) error {
 		for _, text := range r.Warnings {
 			warn(r.Name + ": " + text)
 		}
-		warnOfUnevaluated(r.Name, r.Unevaluated)
+		if len(rules) == 1 {
+			warnOfUnevaluated(r.Name, r.Unevaluated)
+		}
 		warnOfMuted(&r)
 		if r.Missed > 0 {
 			warn(fmt.Sprintf("%s: alerts missed because of a limit: %d", r.Name, r.Missed))
 		}
 		warnOfActions(r.Name, r.Actions, r.ActionsFailed, r.ActionError)
+	}
+	if len(rules) > 1 && slices.ContainsFunc(rules, func(r v1.Rule) bool { return len(r.Unevaluated) > 0 }) {
+		warn("some devices are unevaluated: sluice rule show NAME lists them with the reason")
 	}
 	return err
 }
