@@ -33,6 +33,9 @@ const (
 	ofSenderMax     = 16
 	payloadBytesMax = 4 << 10
 
+	// SamplesFull is the number of samples of one oddity from which some may have been displaced.
+	SamplesFull = segmentMax - ofSenderMax
+
 	// ClockAheadMax is the lead from which a reading no longer becomes the latest value.
 	ClockAheadMax = 10 * time.Minute
 	// ClockBehindMax is below an hour, to catch a wrong time zone.

@@ -104,6 +104,7 @@ func countSampled(nodes []nodeSamples, cause v1.Cause, title string) v1.CauseCou
 	}
 	slices.Sort(senders)
 	out := v1.CauseCount{Cause: cause, Title: title, Count: len(slices.Compact(senders)), Sampled: true}
+	out.AtLeast = slices.ContainsFunc(nodes, func(n nodeSamples) bool { return slices.Contains(n.Full, cause) })
 	slices.SortFunc(reasons, func(a, b v1.Reason) int { // a topic that repeats is no accident
 		return cmp.Or(cmp.Compare(min(b.Messages, 2), min(a.Messages, 2)), diagnosis.Compare(a, b))
 	})

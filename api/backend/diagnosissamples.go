@@ -8,11 +8,13 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/diagnosis"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/trace"
 )
 
@@ -42,6 +44,7 @@ type nodeSamples struct {
 	Reasons   []v1.Reason
 	Senders   map[v1.Cause][]string // all that are sampled, also those without a reason
 	Fruitless []v1.Reason           // topics in which a rule finds no reading; that is normal for some events
+	Full      []v1.Cause            // whose sample may have displaced senders
 	Deleted   int64                 // see nodeTrace
 }
 
@@ -62,13 +65,24 @@ func (b *Backend) serveSamples() {
 		} else {
 			out.Deleted = b.DeletedAt(id)
 		}
-		for _, s := range b.Recorder.Samples(trace.WrongClock, wanted) {
+		samples := func(kind trace.Oddity, cause v1.Cause) []trace.Sample {
+			found := b.Recorder.Samples(kind, wanted)
+			if len(found) >= trace.SamplesFull {
+				out.Full = append(out.Full, cause)
+			}
+			return found
+		}
+		clocks := samples(trace.WrongClock, v1.CauseWrongClock)
+		if id == "" { // the diagnosis of one ID has more facts
+			clocks = b.withoutCaughtUp(ctx, clocks)
+		}
+		for _, s := range clocks {
 			out.add(diagnosis.Clock(&s))
 		}
-		for _, s := range b.Recorder.Samples(trace.MergedSeries, wanted) {
+		for _, s := range samples(trace.MergedSeries, v1.CauseMergedSeries) {
 			out.add(diagnosis.Merged(&s))
 		}
-		for _, s := range b.Recorder.Samples(trace.LostValue, wanted) {
+		for _, s := range samples(trace.LostValue, v1.CauseValueLost) {
 			out.add(diagnosis.Lost(v1.CauseValueLost, &s))
 		}
 		if id != "" { // an envelope is no problem of the fleet
@@ -77,9 +91,31 @@ func (b *Backend) serveSamples() {
 			}
 		}
 		out.keepLatest()
-		out.addUnread(b.Mapper, b.Recorder.Samples(trace.UnreadTopic, wanted), id != "", sync.OnceValue(func() []string { return b.unreadTopics(ctx) }))
+		out.addUnread(b.Mapper, samples(trace.UnreadTopic, v1.CauseUnreadTopic), id != "", sync.OnceValue(func() []string { return b.unreadTopics(ctx) }))
 		return out, nil
 	})
+}
+
+// withoutCaughtUp removes the devices that have sent a backlog or set their clock, and whose newest reading is current. It keeps
+// those that it cannot look up in time.
+func (b *Backend) withoutCaughtUp(ctx context.Context, clocks []trace.Sample) []trace.Sample {
+	ctx, cancel := context.WithTimeout(ctx, traceMax/3)
+	defer cancel()
+	var behind []string
+	for i := range clocks {
+		if clocks[i].Skew <= 0 {
+			behind = append(behind, clocks[i].Sender)
+		}
+	}
+	caughtUp := map[string]bool{}
+	for ids := range slices.Chunk(union(behind), api.DevicesMax) {
+		found, _ := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Limit: len(ids), Tell: machine.TellAll, Now: clock.Now().UnixMicro()})
+		for i := range found {
+			facts := diagnosis.Facts{Device: new(describeDevice(&found[i]))}
+			caughtUp[found[i].ID] = facts.IsCurrent()
+		}
+	}
+	return slices.DeleteFunc(clocks, func(s trace.Sample) bool { return s.Skew <= 0 && caughtUp[s.Sender] })
 }
 
 func (n *nodeSamples) add(r v1.Reason) {

@@ -68,5 +68,6 @@ type CauseCount struct {
 	Title    string   `json:"title" doc:"what is counted"`
 	Count    int      `json:"count"`
 	Sampled  bool     `json:"sampled,omitempty" doc:"the count covers a bounded sample of the last hour"`
+	AtLeast  bool     `json:"at_least,omitempty" doc:"the sample is full, so there may be more"`
 	Examples []Reason `json:"examples" nullable:"false" doc:"one per device or client"`
 }

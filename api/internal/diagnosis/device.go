@@ -114,11 +114,15 @@ func (f *Facts) resolved(r v1.Reason) bool {
 	case v1.CauseValueLost, v1.CauseIgnoredKey:
 		return f.LastSeen().Time().Sub(r.Last.Time()) > Recent
 	case v1.CauseWrongClock:
-		newest := f.newest()
-		current := newest.Quality&telemetry.QualityClockUnset == 0 && f.LastSeen().Time().Sub(newest.Time.Time()) < trace.ClockBehindMax
-		return current && f.skew() <= trace.ClockAheadMax
+		return f.IsCurrent() && f.skew() <= trace.ClockAheadMax
 	}
 	return f.LastSeen().Time().Sub(r.Last.Time()) > Recent
+}
+
+// IsCurrent reports whether the newest reading has a timestamp near the receipt of the latest message.
+func (f *Facts) IsCurrent() bool {
+	newest := f.newest()
+	return newest.Quality&telemetry.QualityClockUnset == 0 && f.LastSeen().Time().Sub(newest.Time.Time()) < trace.ClockBehindMax
 }
 
 func (f *Facts) newest() (newest v1.Reading) {

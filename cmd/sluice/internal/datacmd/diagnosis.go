@@ -104,7 +104,11 @@ func (c *TraceCmd) summarize(ctx context.Context, cl *client.Client) error {
 		}
 		printBusiest(w, &live)
 		for _, cause := range summary.Causes {
-			fmt.Fprintf(w, "%s: %d\n", cause.Title, cause.Count)
+			bound := ""
+			if cause.AtLeast {
+				bound = " or more"
+			}
+			fmt.Fprintf(w, "%s: %d%s\n", cause.Title, cause.Count, bound)
 			for _, r := range cause.Examples[:min(len(cause.Examples), c.Limit)] {
 				fmt.Fprintf(w, "  %s: %s\n", output.Printable(cmp.Or(r.ID, "-")), output.Printable(r.Text))
 			}
