@@ -33,12 +33,16 @@ type ClientQuery struct {
 	Node               telemetry.NodeID
 	Address            string // of connected ones: 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16
 	Protocol           string // of connected ones: 3.1, 3.1.1 or 5
+
+	IDs []string // only these clients, without any other filter
 }
 
 func (s *Server) clientRoutes() {
 	if s.backend.Clients == nil {
 		return
 	}
+	ids := queryParam("id", "only the client with this id; can be repeated up to 1,000 times, and excludes other parameters", &huma.Schema{Type: huma.TypeArray, Items: stringSchema()})
+	ids.Explode = new(true)
 	boolean := &huma.Schema{Type: huma.TypeBoolean}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "clients", Method: http.MethodGet, Path: "/api/v1/clients", Summary: "List connected MQTT clients and persistent sessions, ordered by id",
@@ -46,6 +50,7 @@ func (s *Server) clientRoutes() {
 			queryParam("connected", "filter by connection state", boolean),
 			queryParam("durable", "filter by whether the session is persistent", boolean),
 			queryParam("node", "filter by the node of the current or most recent connection", stringSchema()),
+			ids,
 			queryParam("prefix", "client id prefix", stringSchema()),
 			queryParam("contains", "client id substring", stringSchema()),
 			queryParam("address", "filter connected clients by address, such as 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16", stringSchema()),
@@ -86,6 +91,12 @@ func (s *Server) listClients(ctx context.Context, p *params) (list MQTTClientLis
 		p.problem("address and protocol apply only to connected clients: omit connected=false")
 	}
 	limit := p.limit(ClientsLimitMax)
+	if q.IDs = slices.Compact(slices.Sorted(slices.Values(v["id"]))); q.IDs != nil {
+		limit = DevicesMax
+		if len(v) > 1 || len(q.IDs) > limit {
+			p.problem("id can be given up to %d times, and only without other parameters", limit)
+		}
+	}
 	q.Limit = limit + 1
 	if c := v.Get("cursor"); c != "" {
 		after, err := openCursor(cursorClient, "", c)

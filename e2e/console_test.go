@@ -33,6 +33,7 @@ func TestConsole(t *testing.T) {
 	t.Run("frame", func(t *testing.T) { consoleFrame(t, cc) })
 	t.Run("devices", func(t *testing.T) { consoleDevices(t, cc) })
 	t.Run("notifications", func(t *testing.T) { consoleNotifications(t, cc) })
+	t.Run("settings", func(t *testing.T) { consoleSettings(t, cc) })
 	t.Run("failure", func(t *testing.T) { consoleFailure(t, cc) }) // the last: it kills a node
 }
 

@@ -86,6 +86,7 @@ func (b *Backend) serveClients() {
 // Clients implements api.Clients.
 func (b *Backend) Clients(ctx context.Context, q api.ClientQuery) ([]api.MQTTClient, error) {
 	sel := session.Selection{After: q.After, Limit: q.Limit, Prefix: q.Prefix, Contains: q.Contains, Connected: q.Connected, Durable: q.Durable}
+	sel.IDs = q.IDs
 	if q.Node != "" {
 		m, ok := b.Meta.State().Nodes[q.Node]
 		if !ok {

@@ -78,6 +78,8 @@ type alertList struct {
 	OnlyOpen bool // only such a list is live: the history is read from the store
 	Query    string
 	Problem  string // with the filters
+
+	Present map[string]*v1.Reading // by alert
 }
 
 func querySuffix(v *visit) string {
@@ -108,6 +110,7 @@ func listAlerts(v *visit) (answer, error) {
 		data.Problem = detail(err)
 		return view{template: "alerts", data: data, status: http.StatusBadRequest}, nil
 	}
+	data.Present = presentOfAlerts(v, data.Alerts)
 	return view{template: "alerts", data: data}, err
 }
 

@@ -65,8 +65,7 @@ func (k *cookieKey) name(purpose string, part int) string {
 // set replaces the cookie of a purpose with one of at most sealedBytesMax.
 func (c cookies) set(w http.ResponseWriter, r *http.Request, purpose, text string, end time.Time) {
 	c.remove(w, r, purpose)
-	plain := append(binary.BigEndian.AppendUint64(nil, uint64(end.Unix())), text...)
-	value := base64.RawURLEncoding.EncodeToString(c[0].aead.Seal(nil, nil, plain, []byte(purpose)))
+	value := c.seal(purpose, text, end)
 	for part := 0; value != ""; part++ {
 		n := min(len(value), partBytes)
 		setCookie(w, r, c[0].name(purpose, part), value[:n], int(end.Sub(clock.Now()).Round(time.Second).Seconds()))
@@ -82,10 +81,24 @@ func (c cookies) get(r *http.Request, purpose string, now time.Time) (text strin
 				value.WriteString(cookie.Value)
 			}
 		}
-		sealed, err := base64.RawURLEncoding.DecodeString(value.String())
-		if err != nil {
-			continue
+		if text, ok := c.open(purpose, value.String(), now); ok {
+			return text, true
 		}
+	}
+	return "", false
+}
+
+func (c cookies) seal(purpose, text string, end time.Time) string {
+	plain := append(binary.BigEndian.AppendUint64(nil, uint64(end.Unix())), text...)
+	return base64.RawURLEncoding.EncodeToString(c[0].aead.Seal(nil, nil, plain, []byte(purpose)))
+}
+
+func (c cookies) open(purpose, value string, now time.Time) (text string, ok bool) {
+	sealed, err := base64.RawURLEncoding.DecodeString(value)
+	if err != nil {
+		return "", false
+	}
+	for _, k := range c {
 		plain, err := k.aead.Open(nil, nil, sealed, []byte(purpose))
 		if err == nil && len(plain) >= 8 && now.Unix() < int64(binary.BigEndian.Uint64(plain)) {
 			return string(plain[8:]), true

@@ -60,6 +60,7 @@ type deviceList struct {
 	Exact    string // a device with the very id that is searched, which is not on this page
 	Rows     []deviceRow
 	Next     string
+	SortedBy string      // without the direction
 	Count    string      // where the number of all is to be had; "" if they are all here
 	Missing  []v1.Reason // of the IDs that match the search, but are no devices
 }
@@ -68,6 +69,10 @@ type deviceRow struct {
 	api.Device
 	Shown []telemetry.Attribute
 	More  int // attributes
+
+	Connected  bool // an MQTT client with its ID is
+	Values     []v1.Reading
+	MoreValues int
 }
 
 func listDevices(v *visit) (answer, error) {
@@ -111,6 +116,8 @@ func listDevices(v *visit) (answer, error) {
 	for i := range list.Devices {
 		data.Rows = append(data.Rows, rowOf(&list.Devices[i], search))
 	}
+	data.SortedBy = strings.TrimPrefix(query.Get("sort"), "-")
+	addPresent(v, data.Rows)
 	if search != "" && query.Get("cursor") == "" {
 		data.Missing = searchMissing(v, search, list.Devices)
 	}

@@ -30,6 +30,7 @@ var functions = template.FuncMap{
 	"segment": func(s any) string { return url.PathEscape(fmt.Sprint(s)) },
 	"tone":    tone, "operand": operand,
 	"dated": dated,
+	"brief": brief,
 	"exact": exact, "reading": reading, "score": score, "points": points, "beside": beside, "given": given, "grade": grade, "step": step,
 }
 

@@ -24,6 +24,8 @@ type incident struct {
 	Plot   *plot
 	Sensed bool // it is about a reading, not about silence or a rule
 
+	Present *v1.Reading // the latest of its sensor, while it is open
+
 	Muted bool // it is marked as normal, and may keep its rule silent
 
 	Boolean bool // the reading is true or false, so a forecast means nothing
@@ -57,6 +59,7 @@ func describeIncident(v *visit, a *v1.Alert) *incident {
 		in.Of.take(v.api.Device(v.ctx(), a.DeviceID))
 	}
 	in.Boolean = isBoolean(latestOf(in.Of.Value.Latest, a.Sensor))
+	in.Present = presentReading(a, in.Of.Value.AllLatest())
 	in.Muted = a.Normal && a.Kind == telemetry.AlertRule && mutesRule(v, a)
 	if v.refresh {
 		return in

@@ -38,6 +38,7 @@ var menu = []menuGroup{
 		{Path: "/models", Text: "Models"},
 		{Path: "/notifications", Text: "Notifications"},
 	}},
+	{"Settings", []link{{Path: "/settings", Text: "Settings"}}},
 }
 
 // entry returns the path of the menu entry to which a page belongs.
@@ -70,7 +71,7 @@ func (f *frame) Menu() (out []link) {
 
 // Submenu returns the pages of the current tab.
 func (f *frame) Submenu() []link {
-	if group := groupOf(f.page); group != nil {
+	if group := groupOf(f.page); group != nil && len(group.entries) > 1 {
 		return f.allowed(group)
 	}
 	return nil

@@ -30,6 +30,8 @@ func pages() []page {
 		deadLetterPages(),
 		jobPages(),
 		auditPages(),
+		settingPages(),
+		searchPages(),
 	)
 }
 

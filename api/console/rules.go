@@ -57,14 +57,24 @@ type ruleEditor struct {
 	Alerts   []v1.BacktestAlert // the first of Backtest
 	Plot     *panel             // of the first devices with alerts
 
+	Routes section[[]route]
+
 	manages bool // the visitor manages device groups, and can correct a rule that exceeds them
 }
 
 // Periods lists the periods of a backtest.
 func (ruleEditor) Periods() []string { return backtestPeriods }
 
+func (e ruleEditor) view(v *visit, status int) answer {
+	if e.Routes.unscoped(v) {
+		receivers, err := v.api.Receivers(v.ctx())
+		e.Routes.take(e.routes(receivers), err)
+	}
+	return view{template: "rule", status: status, data: e}
+}
+
 // refuse shows the form again with what is wrong. Other errors get a page of their own.
-func (e ruleEditor) refuse(err error) (answer, error) {
+func (e ruleEditor) refuse(v *visit, err error) (answer, error) {
 	p := problemOf(err)
 	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden && !e.manages {
 		return nil, err
@@ -73,7 +83,7 @@ func (e ruleEditor) refuse(err error) (answer, error) {
 		e.Field = strings.Replace(m[1], "condition", "where", 1)
 	}
 	e.Problem = mistakeIn(e.Get(e.Field), p.Detail)
-	return view{template: "rule", status: p.Status, data: e}, nil
+	return e.view(v, p.Status), nil
 }
 
 // editRule shows a saved rule or a new one. With the parameter "try", it evaluates the form on stored readings.
@@ -97,10 +107,10 @@ func editRule(v *visit) (answer, error) {
 	}
 	if e.Has("try") {
 		if err := e.backtest(v); err != nil {
-			return e.refuse(err)
+			return e.refuse(v, err)
 		}
 	}
-	return view{template: "rule", data: e}, nil
+	return e.view(v, 0), nil
 }
 
 // ruleNamed returns nil if the rule does not exist.
@@ -159,20 +169,20 @@ func saveRule(v *visit) (answer, error) {
 	e := ruleEditor{ruleForm: ruleForm{v.r.PostForm}, manages: v.who.Scope.Manages()}
 	rule, err := e.request()
 	if err != nil {
-		return e.refuse(err)
+		return e.refuse(v, err)
 	}
 	name := e.Get("rule")
 	if name == "" {
 		if name, err = newRuleName(v, e.Values); err != nil {
-			return e.refuse(err)
+			return e.refuse(v, err)
 		}
 	}
 	if e.needsConfirmation(v, name, &rule) {
-		return view{template: "rule", status: http.StatusConflict, data: e}, nil
+		return e.view(v, http.StatusConflict), nil
 	}
 	warnings, err := setRule(v, name, &rule)
 	if err != nil {
-		return e.refuse(err)
+		return e.refuse(v, err)
 	}
 	notice := "Rule " + name + " was saved."
 	for _, warning := range warnings {

@@ -5,14 +5,15 @@ import {offerThemes} from './theme.js';
 import {localizeTimes, nameZone} from './times.js';
 
 /**
- * The key "/" goes to the search field, and Escape closes a menu.
+ * The key "/" goes to the search field of the page, or else to that of the bar, and Escape closes a menu.
  * @param {KeyboardEvent} event
  */
 function onKey(event) {
 	const typing = event.target instanceof Element && event.target.matches('input, textarea, select');
-	const search = document.querySelector('input[type=search]');
+	const search = document.querySelector('input[type=search]') ?? document.querySelector('#find input');
 	if (event.key === '/' && !typing && !event.ctrlKey && !event.metaKey && search instanceof HTMLInputElement) {
 		event.preventDefault();
+		search.closest('#find')?.setAttribute('open', '');
 		search.focus();
 		search.select();
 	} else if (event.key === 'Escape') {
@@ -29,6 +30,10 @@ function closeMenus(except) {
 }
 
 document.addEventListener('keydown', onKey);
+document.getElementById('find')?.addEventListener('toggle', () => {
+	const field = document.querySelector('#find[open] input');
+	if (field instanceof HTMLInputElement) field.focus();
+});
 document.addEventListener('click', (event) => closeMenus(event.target));
 document.addEventListener('focusin', (event) => closeMenus(event.target));
 
