@@ -63,6 +63,7 @@ func TestMetricsTellOutcomes(t *testing.T) {
 		}
 	}
 	eventually(t, "five acknowledged", func() bool { return b.Stats().Acknowledged == 5 })
+	eventually(t, "the last publish is released after its PUBACK", func() bool { return b.Stats().InFlightBytes == 0 && b.Stats().InFlight == 0 })
 	if s := b.Stats(); s.Accepted != 5 || s.InFlight != 0 || s.InFlightBytes != 0 {
 		t.Errorf("got %+v", s)
 	}
