@@ -47,7 +47,7 @@ type Commands struct {
 	Log       clustercmd.LogCmd       `cmd:"" help:"Show or change the log level of running nodes."`
 
 	Query      datacmd.QueryCmd      `cmd:"" role:"viewer" section:"Telemetry and alerts" help:"Print readings or aggregates."`
-	Feed       feedcmd.FeedCmd       `cmd:"" help:"Stream readings to consumers, and connect Kafka, NATS and MQTT brokers."`
+	Feed       feedcmd.FeedCmd       `cmd:"" help:"Stream readings to consumers; connect Kafka, NATS and MQTT."`
 	PromQL     datacmd.PromQLCmd     `cmd:"" name:"promql" role:"viewer" help:"Evaluate a PromQL expression over readings."`
 	Export     datacmd.ExportCmd     `cmd:"" role:"viewer" help:"Export readings and attributes as CSV or Parquet."`
 	Import     datacmd.ImportCmd     `cmd:"" role:"viewer" help:"Import readings from a file."`
