@@ -191,4 +191,3 @@ func topLevelOf(test string) string {
 	name, _, _ := strings.Cut(test, "/")
 	return name
 }
-

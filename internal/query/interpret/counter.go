@@ -57,7 +57,7 @@ type Counter struct {
 	// Only for resetting counters:
 	beforeReset float64 // the level before the latest reset
 	paceBefore  float64 // the growth per microsecond before it; 0 once the counter has risen again
-	fallen   bool    // the counter has not risen since that reset
+	fallen      bool    // the counter has not risen since that reset
 	nextReset   int64   // the next declared time of a reset; 0 if it is not known yet
 	dueReset    int64   // a declared time whose reset has not been seen; 0 if there is none
 }

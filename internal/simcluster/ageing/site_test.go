@@ -93,7 +93,7 @@ func (s *site) publish(lines ...string) {
 	s.t.Helper()
 	s.ask("publish", func(ctx context.Context, cl *client.Client) error {
 		counts, err := cl.Publish(ctx, []byte(strings.Join(lines, "\n")), "")
-		if err == nil && int(counts.Applied+counts.Duplicate) != len(lines) {
+		if err == nil && counts.Applied+counts.Duplicate != len(lines) {
 			err = fmt.Errorf("%d lines were answered with %+v", len(lines), counts)
 		}
 		return err
