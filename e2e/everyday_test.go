@@ -74,7 +74,7 @@ func (s *userShell) await(script, want string) {
 // connectBackend connects a client whose ID differs from its login, and keeps it connected.
 func (s *userShell) connectBackend() {
 	s.t.Helper()
-	s.run("echo correct-horse | sluice device register backend --password-file -", "backend has password-", "not the password")
+	s.run("echo correct-horse | sluice device register backend --password-file -", "backend has password-")
 	host, port, _ := strings.Cut(s.node.MQTT, ":")
 	cmd := exec.CommandContext(s.t.Context(), "mosquitto_sub", "-h", host, "-p", port, "--cafile", s.node.CA, "-V", "5",
 		"-u", "backend", "-P", "correct-horse", "-i", "worker-1", "-t", "devices/backend/#")

@@ -105,8 +105,8 @@ func (c *registerCmd) Run(ctx context.Context) error {
 		case c.Password != "":
 			if watched {
 				explainConnection(ctx, cl, c.ID, true, "")
+				fmt.Fprintln(output.Stderr, "the next line names the new credential, not the password")
 			}
-			fmt.Fprintln(output.Stderr, "the next line names the new credential, not the password")
 			fallthrough
 		default:
 			_, err = fmt.Fprintf(output.Stdout, "%s has %s\n", c.ID, out[0].Credential)
