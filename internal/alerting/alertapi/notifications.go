@@ -125,8 +125,9 @@ type ReceiverStatus struct {
 	Refused       int    `json:"refused,omitempty" doc:"waiting alerts that the receiver refuses while it accepts others"`
 	RefusedAlerts string `json:"refused_alerts,omitempty" doc:"IDs and devices of up to ten of them"`
 
-	Since  *apitype.Time `json:"since,omitempty" doc:"when the node began to send; the counters and times cover nothing earlier"`
-	Recent []Delivery    `json:"recent,omitempty" doc:"the latest 20 attempts, newest first; consecutive equal failures are one entry"`
+	Since *apitype.Time `json:"since,omitempty" doc:"when the node began to send; the counters and times cover nothing earlier"`
+	// Recent is a pointer so that ReceiverStatus stays comparable.
+	Recent *[]Delivery `json:"recent,omitempty" doc:"the latest 20 attempts, newest first; consecutive equal failures are one entry"`
 }
 
 // Delivery is an attempt to notify a receiver.

@@ -24,10 +24,14 @@ func (w *worker) remember(req *request) {
 	if !d.Delivered || req.outcome.partial {
 		d.Error = clip(req.outcome.response, historyErrorBytesMax)
 	}
-	earlier := w.status.Recent
+	var earlier []alertapi.Delivery
+	if w.status.Recent != nil {
+		earlier = *w.status.Recent
+	}
 	if len(earlier) > 0 && !d.Delivered && !earlier[0].Delivered && earlier[0].Error == d.Error { // an outage displaces nothing
 		d.Attempts += earlier[0].Attempts
 		earlier = earlier[1:]
 	}
-	w.status.Recent = append([]alertapi.Delivery{d}, earlier[:min(len(earlier), historyMax-1)]...)
+	recent := append([]alertapi.Delivery{d}, earlier[:min(len(earlier), historyMax-1)]...)
+	w.status.Recent = &recent
 }

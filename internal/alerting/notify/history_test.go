@@ -16,13 +16,14 @@ func TestHistoryIsBoundedAndAnOutageIsOneEntry(t *testing.T) {
 		c.raise("late", 1, "warm", "Oslo", 50)
 		c.after(5 * time.Minute)
 		status := s.statuses()["r0"]
-		if len(status.Recent) != historyMax || status.Since == nil {
-			t.Fatalf("%d entries since %v, want %d", len(status.Recent), status.Since, historyMax)
+		recent := *status.Recent
+		if len(recent) != historyMax || status.Since == nil {
+			t.Fatalf("%d entries since %v, want %d", len(recent), status.Since, historyMax)
 		}
-		if outage := status.Recent[0]; outage.Delivered || outage.Attempts < 2 || outage.Error == "" {
+		if outage := recent[0]; outage.Delivered || outage.Attempts < 2 || outage.Error == "" {
 			t.Errorf("the outage is %+v, want several failed attempts", outage)
 		}
-		if sent := status.Recent[1]; !sent.Delivered || sent.Alerts != 1 || sent.AlertID == "" {
+		if sent := recent[1]; !sent.Delivered || sent.Alerts != 1 || sent.AlertID == "" {
 			t.Errorf("the entry before the outage is %+v, want a delivered alert", sent)
 		}
 	}, webhookType)
