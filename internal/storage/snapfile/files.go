@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc64"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,7 +35,10 @@ type fileSink struct {
 }
 
 func (s *Store) createFiles(meta raft.SnapshotMeta) (*fileSink, error) {
-	meta.ID = fmt.Sprintf("%d-%d-%d", meta.Term, meta.Index, time.Now().UnixMilli())
+	var err error
+	if meta.ID, err = s.nextID(meta.Term, meta.Index); err != nil {
+		return nil, fmt.Errorf("create snapshot: %w", err)
+	}
 	temp := filepath.Join(s.dir, meta.ID+tempSuffix)
 	if err := os.MkdirAll(temp, 0o755); err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
@@ -42,6 +48,24 @@ func (s *Store) createFiles(meta raft.SnapshotMeta) (*fileSink, error) {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), os.RemoveAll(temp))
 	}
 	return &fileSink{store: s, meta: meta, temp: temp, file: file, buffered: bufio.NewWriter(file)}, nil
+}
+
+// nextID returns an ID that sorts after those of the same index. A snapshot that replaces a damaged one may be taken within
+// the same millisecond, or after the clock was set back.
+func (s *Store) nextID(term, index uint64) (string, error) {
+	entries, err := os.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	prefix := fmt.Sprintf("%d-%d-", term, index)
+	millis := time.Now().UnixMilli()
+	for _, entry := range entries {
+		suffix, sameIndex := strings.CutPrefix(entry.Name(), prefix)
+		if earlier, err := strconv.ParseInt(suffix, 10, 64); sameIndex && err == nil {
+			millis = max(millis, earlier+1)
+		}
+	}
+	return prefix + strconv.FormatInt(millis, 10), nil
 }
 
 // describe returns the metadata of a snapshot. Raft encodes the peers in it only through its stores.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -55,4 +56,29 @@ func TestSnapshotWithAnyByteChangedOrCutIsRefused(t *testing.T) {
 	} else if err := rc.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+// The clock of a bubble stands still, and is years behind the real one.
+func TestLatestSnapshotOfAnIndexComesFirstWhateverTheClock(t *testing.T) {
+	s, err := Open(t.TempDir(), 2, hclog.NewNullLogger(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	take := func(t *testing.T) {
+		w, err := s.Create(1, 7, 3, raft.Configuration{}, 5, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := w.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if list, err := s.List(); err != nil || list[0].ID != w.ID() {
+			t.Fatalf("%s is not the latest snapshot: %v", w.ID(), err)
+		}
+	}
+	take(t)
+	synctest.Test(t, func(t *testing.T) {
+		take(t)
+		take(t)
+	})
 }
