@@ -7,7 +7,7 @@ import (
 
 // StoreConfig says where rows go.
 type StoreConfig struct {
-	// `postgres://` URL, [the same on all nodes](../guides/database.md#change-the-store). Setting it on a cluster with
+	// `postgres://` URL, [the same on all nodes](../reference/database.md#change-the-store). Setting it on a cluster with
 	// files [moves them to the database](../guides/database.md#move-from-the-embedded-store).
 	Database string `yaml:"database" zero:"Parquet files under node.data"`
 	// How long to keep readings; use the same value on all nodes. The embedded store expires whole UTC days (hours, below
@@ -15,7 +15,7 @@ type StoreConfig struct {
 	// `device_changes` and `telemetry_marked`. TimescaleDB keeps at least 6h.
 	Retention time.Duration `yaml:"retention" range:"1h to 36500d" zero:"forever"`
 	// Database: also apply `store.retention`, by receive time, to readings that are
-	// [dated more than a year ahead](../guides/database.md#wrong-clocks).
+	// [dated more than a year ahead](../reference/database.md#wrong-clocks).
 	ExpireFuture bool `yaml:"expire_future"`
 	// How long readings stay on the nodes or in the database. Older ones [move to the bucket](../guides/tier.md) and remain
 	// queryable. Values below 24h create many small objects.
@@ -35,7 +35,7 @@ type StoreConfig struct {
 	BatchWindow time.Duration `yaml:"batch_window" range:"1s to 1h" zero:"off" with:"store.database"`
 	// TimescaleDB: when to compress series while writing them: `auto` (with `store.batch_window`), `always` or `never`.
 	Columnar string `yaml:"columnar" zero:"auto"`
-	// TimescaleDB: an exact version, such as 2.30.2, that [you have tested](../guides/database.md#timescaledb-versions) and that
+	// TimescaleDB: an exact version, such as 2.30.2, that [you have tested](../reference/database.md#timescaledb-versions) and that
 	// may get compressed batches.
 	AcceptTimescaleDB string `yaml:"accept_timescaledb" zero:"only the tested versions"`
 	// TimescaleDB: age at which chunks move to the columnstore. Short chunks move earlier, and aggregates within a day.
@@ -44,7 +44,7 @@ type StoreConfig struct {
 	// TimescaleDB: retention of `telemetry_1m` and `telemetry_1h`.
 	AggregateRetention time.Duration `yaml:"aggregate_retention" zero:"forever"`
 	// TimescaleDB: shorter retention for `telemetry_1m`. Defaults to `store.aggregate_retention`, or 168h in a new
-	// database that keeps readings and aggregates forever ([size](../guides/database.md#size)).
+	// database that keeps readings and aggregates forever ([size](../reference/database.md#size)).
 	MinuteRetention time.Duration `yaml:"minute_retention" zero:"the default"`
 	// TimescaleDB: refresh interval of the aggregates. The minimum is 30s for minutes and 30m for hours. SQL queries miss
 	// late readings until a refresh; API queries do not.

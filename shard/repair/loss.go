@@ -75,7 +75,7 @@ func (s *Store) Lost(id telemetry.ShardID) string {
 		return fmt.Sprintf("%s, and queries that need them fail: %s", what, obs.OneLine(gone.err.Error()))
 	}
 	return fmt.Sprintf("%s, nor on any other node, and queries that need them fail: if store.database was set on a node for a while, they are in that database, "+
-		"and configuring it on all nodes brings them back (see \"Rows in two stores\" in docs/guides/database.md); or accept the loss with `sluice shards accept-loss %d`", what, id)
+		"and configuring it on all nodes brings them back (see \"Rows in two stores\" in docs/reference/old-databases.md); or accept the loss with `sluice shards accept-loss %d`", what, id)
 }
 
 // AcceptLoss implements flush.Losses.

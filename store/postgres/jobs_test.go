@@ -132,7 +132,7 @@ func TestRowsInTheParentTableRaiseAnAlarm(t *testing.T) {
 	if v := testutil.ToFloat64(db.m.stranded); v != 1 {
 		t.Errorf("the metric is %v", v)
 	}
-	manual, err := os.ReadFile("../../docs/guides/database.md")
+	manual, err := os.ReadFile("../../docs/reference/old-databases.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func (db *DB) Notices() (notices []string) {
 	}
 	if db.layouts().unsafe() {
 		notices = append(notices, "database: queries are slower while compressed chunks have text outside their segments: "+
-			"see sluice_layout.unsafe_chunks, and \"Conversion\" in docs/guides/database.md")
+			"see sluice_layout.unsafe_chunks, and \"Conversion\" in docs/reference/old-databases.md")
 	}
 	if t := &db.layouts()[tableReadings]; t.batches && !t.Indexable {
 		notices = append(notices, "database: queries of all devices are slower, because batches cannot be indexed by time: "+

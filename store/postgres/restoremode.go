@@ -42,7 +42,7 @@ func (db *DB) checkActive(ctx context.Context, c *conn) error {
 
 // strandedAlarm reports rows that were written while TimescaleDB was inactive.
 const strandedAlarm = "database: the parent table of the hypertable telemetry has readings that queries do not see; " +
-	"they were written before timescaledb_post_restore(). Move them as \"Readings in the parent table\" in docs/guides/database.md describes"
+	"they were written before timescaledb_post_restore(). Move them as \"Readings in the parent table\" in docs/reference/old-databases.md describes"
 
 var errFound = errors.New("found a row")
 

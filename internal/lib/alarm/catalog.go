@@ -162,7 +162,7 @@ var catalog = []kind{
 		meaning: "Shards have stopped because the store and the log disagree about their rows.",
 	},
 	{
-		code: DeletionPending, severity: Warning, subject: "node/NODE", page: "guides/database.md#deleted-readings",
+		code: DeletionPending, severity: Warning, subject: "node/NODE", page: "reference/database.md#deleted-readings",
 		meaning: "Deleted rows are hidden from queries, but still in the store.",
 	},
 	{
@@ -171,15 +171,15 @@ var catalog = []kind{
 		remedy:  "No data is lost while the log has space. Remove the cause that the alarm names; pending rows are written automatically.",
 	},
 	{
-		code: DatabaseJobFailing, severity: Warning, subject: "job/NAME", page: "guides/database.md#background-jobs",
+		code: DatabaseJobFailing, severity: Warning, subject: "job/NAME", page: "reference/database.md#background-jobs",
 		meaning: "A TimescaleDB job is missing, paused, overdue or failing, or the nodes cannot apply store.retention.",
 	},
 	{
-		code: DatabaseSchedulerDown, severity: Warning, page: "guides/database.md#background-jobs",
+		code: DatabaseSchedulerDown, severity: Warning, page: "reference/database.md#background-jobs",
 		meaning: "TimescaleDB's job scheduler is not running or cannot be checked.",
 	},
 	{
-		code: DatabaseChunksScattered, severity: Warning, page: "guides/database.md#chunk-limit",
+		code: DatabaseChunksScattered, severity: Warning, page: "reference/database.md#chunk-limit",
 		meaning: "Readings are scattered over many nearly empty chunks.",
 	},
 	{
@@ -187,15 +187,15 @@ var catalog = []kind{
 		meaning: "The database cannot keep up with the ingest rate.",
 	},
 	{
-		code: DatabaseRowsHidden, severity: Critical, page: "guides/database.md#readings-in-the-parent-table",
+		code: DatabaseRowsHidden, severity: Critical, page: "reference/old-databases.md#readings-in-the-parent-table",
 		meaning: "The parent table has readings that queries do not see.",
 	},
 	{
-		code: DatabaseUnprotected, severity: Critical, page: "guides/database.md#conversion",
+		code: DatabaseUnprotected, severity: Critical, page: "reference/old-databases.md#conversion",
 		meaning: "Some SQL statements can copy damaged text from compressed chunks, or crash the server.",
 	},
 	{
-		code: StoreMismatch, severity: Warning, subject: "node/NODE", page: "guides/database.md#change-the-store",
+		code: StoreMismatch, severity: Warning, subject: "node/NODE", page: "reference/database.md#change-the-store",
 		meaning: "A node is configured with a different store than the cluster uses.",
 	},
 	{
