@@ -8,7 +8,7 @@ timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
 ci: export STAGE_TIMES := $(CURDIR)/bin/ci-times
 ci: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
-# Downloads overlap the build. The earlier releases and the linters use the CPU time that the tests leave while they wait.
+# Downloads overlap the build. The earlier releases, the linters and ci-shipped use the CPU time that the tests leave while they wait.
 ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Terraform, the release check, a part of the previous release's tests and the linters; prints the time of each stage
 	@mkdir -p bin && rm -f "$$STAGE_TIMES"; status=0; began=$$(date +%s); \
 	$(call timed,Tools) ci-tools & tools=$$!; \
@@ -18,10 +18,11 @@ ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Ter
 	$(call timed,make test) test || status=1; \
 	wait $$release || status=1; \
 	nice -n 19 $(call timed,Linters and type checkers) -o build lint >bin/ci-lint.log 2>&1 & lint=$$!; \
+	$(call timed,Model; TimescaleDB; deployment) -o build ci-shipped >bin/ci-shipped.log 2>&1 & shipped=$$!; \
 	$(call timed,End-to-end tests and release check) ci-e2e || status=1; \
-	$(call timed,Model; TimescaleDB; deployment) -o build -j 2 ci-shipped || status=1; \
+	wait $$shipped || status=1; \
 	wait $$lint || status=1; \
-	cat bin/ci-lint.log; deploy/test/summary.sh $(TEST_LOGS); \
+	cat bin/ci-shipped.log bin/ci-lint.log; deploy/test/summary.sh $(TEST_LOGS); \
 	printf '\n=== Stages, %d s in total\n' $$(($$(date +%s) - began)); cat "$$STAGE_TIMES"; exit $$status
 
 ci-tools: test-deps

@@ -85,7 +85,7 @@ test-simulated: ## the end-to-end tests that run on simulated clusters (COUNT=20
 	@$(go_test) -parallel 2 -timeout 60m -count $(or $(COUNT),1) -run '$(E2E_SIMULATED)' ./e2e
 
 test-e2e-extended:
-	@$(go_test) -p 2 -parallel 4 -timeout 60m -skip '$(E2E_MAIN)$(E2E_SKIP)' $(E2E)
+	@$(go_test) -p 2 -parallel 6 -timeout 60m -skip '$(E2E_MAIN)$(E2E_SKIP)' $(E2E)
 
 # One test per package at a time: instrumented clusters in one process starve each other.
 test-race: ## the concurrent packages and one cluster test under the race detector
