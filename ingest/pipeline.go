@@ -54,6 +54,8 @@ type Config struct {
 	RetentionMin func() time.Duration
 	// Level returns the cluster's feature level; nil means 0.
 	Level func() uint32
+	// FromMetadata returns the metadata keys whose numbers are also readings. It may be nil.
+	FromMetadata func() []string
 }
 
 // Validate returns every problem of the configuration.
@@ -263,6 +265,9 @@ func (p *Pipeline) parse(ps *parser, pub *telemetry.Publish) (msgs []telemetry.M
 		return pub.Parsed, nil
 	}
 	if ps.messages, err = pub.Messages(ps.scanner, ps.messages[:0]); err == nil {
+		if p.cfg.FromMetadata != nil {
+			readMetadata(p.cfg.FromMetadata(), ps.messages)
+		}
 		p.stamper.Stamp(pub, ps.messages)
 		if pub.Bridged != nil && p.cfg.Level != nil && p.cfg.Level() >= feature.Version12 {
 			bridge.Mark(pub.Bridged, ps.messages)

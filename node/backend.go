@@ -84,7 +84,7 @@ func (n *node) report() report {
 		AnonymousLimit: n.access.Report().Limit,
 		Starting:       joined == nil || time.Since(*joined) < startingMax,
 		FeatureLevel:   feature.Latest, RetentionHolds: n.retentionHolds(), Ready: n.serving.Load() && n.host.Replaying() == 0,
-		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.accessNotices(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices(), n.stores.notices(), n.viewNotices()), Expiring: n.expiring.count(n.host),
+		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.accessNotices(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices(), n.stores.notices(), n.viewNotices(), n.attributeNotices()), Expiring: n.expiring.count(n.host),
 
 		CertificateNames: n.certificateNames(),
 		Resources:        n.resources(),

@@ -680,7 +680,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		RoundPeriod: n.cfg.WAL.roundPeriod(), RoundClock: n.roundClock,
 		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
 
-		RetentionMin: n.retentionMin.Get,
+		RetentionMin: n.retentionMin.Get, FromMetadata: n.sensors.FromMetadata,
 	}, n.router)
 	if err != nil {
 		return stop, err

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"math"
 	"strconv"
+	"strings"
 	"unsafe"
 )
 
@@ -54,6 +55,15 @@ func ScanNumber(text []byte) (v Value, length int) {
 		}
 	}
 	return Value{}, 0
+}
+
+// Number returns the value of an attribute that is a JSON number. An integer above 2^53 is none, because it would be rounded.
+func (a Attribute) Number() (Value, bool) {
+	v, length := ScanNumber(bytesOf(a.Value))
+	if length == 0 || length < len(a.Value) || v.Kind == KindFloat64 && !strings.ContainsAny(a.Value, ".eE") {
+		return Value{}, false
+	}
+	return v, true
 }
 
 func decimalValue(mantissa int64, scale int) Value {

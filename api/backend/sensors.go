@@ -36,6 +36,11 @@ func (d declared) declareSensor(ctx context.Context, name string, declaration se
 			return err
 		}
 	}
+	if declaration.FromMetadata {
+		if err := d.require(feature.Version13, "from_metadata"); err != nil {
+			return err
+		}
+	}
 	text, err := sensor.Encode(declaration, time.Now())
 	if err != nil {
 		return fmt.Errorf("encode the declaration: %w", err)

@@ -20,7 +20,7 @@ func (w *writer) writeSensor(ctx context.Context) error {
 	}
 	w.hasSensor = true
 	name := fmt.Sprint("meter-", w.unique())
-	spec := fmt.Appendf(nil, `{"sensor":%q,"type":%q}`, name, sensor.LifetimeCounter)
+	spec := fmt.Appendf(nil, `{"sensor":%q,"type":%q,"from_metadata":true}`, name, sensor.LifetimeCounter)
 	setting := v1.Setting{SettingID: v1.SettingID{Kind: sensorKind, Name: name}, Spec: spec}
 	return w.set(ctx, key{sensorKind, "", name}, string(sensor.LifetimeCounter), func(ctx context.Context, cl *client.Client) error {
 		_, err := cl.Apply(ctx, v1.ApplyRequest{Settings: []v1.Setting{setting}})
@@ -38,7 +38,7 @@ func (r *run) readSensors(ctx context.Context, cl *client.Client, into observed)
 		if err := json.Unmarshal(s.Spec, &d); err != nil {
 			return err
 		}
-		if d.Sensor != coolerSensor {
+		if d.FromMetadata {
 			into.add(key{sensorKind, "", d.Sensor}, string(d.Type))
 		}
 	}

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/readings"
@@ -90,7 +91,7 @@ func (m *Machine) decodePending(p *Block, b *block.Block, r *MarkReader, decode 
 		return nil, fmt.Errorf("pending block %d has %d readings, %d are marked", p.index, n, len(marks))
 	}
 	if change != nil { // before the amendments, because lanes follow the original receive time
-		if err := readChanges(p, m.serial(p.index), b, marks[n:], change); err != nil {
+		if err := m.readChanges(p, b, marks[n:], change); err != nil {
 			return nil, err
 		}
 	}
@@ -101,8 +102,9 @@ func (m *Machine) decodePending(p *Block, b *block.Block, r *MarkReader, decode 
 }
 
 // readChanges reports the changes of a block. They are in the order of its attributes, which
-// is that of its messages.
-func readChanges(p *Block, serial uint64, b *block.Block, marks []readings.Mark, change func(telemetry.Lane, telemetry.Change)) error {
+// is that of its messages. A value that a declaration has made a reading is left out.
+func (m *Machine) readChanges(p *Block, b *block.Block, marks []readings.Mark, change func(telemetry.Lane, telemetry.Change)) error {
+	serial, fromMetadata := m.serial(p.index), m.fromMetadata()
 	i := 0
 	for _, k := range marks {
 		n := k.Attribute()
@@ -113,11 +115,29 @@ func readChanges(p *Block, serial uint64, b *block.Block, marks []readings.Mark,
 			return fmt.Errorf("pending block %d has %d attributes, a change of number %d is marked", p.index, len(b.Attributes), n)
 		}
 		e, a := &b.Messages[i], b.Attributes[n]
+		attribute := telemetry.Attribute{Key: b.Keys[a.Key], Value: b.Values[a.Value]}
+		if slices.Contains(fromMetadata, attribute.Key) && hasReading(b, e, attribute) {
+			continue
+		}
 		change(readings.LaneOf(e), telemetry.Change{
-			Device: b.Devices[e.Device], Attribute: b.Keys[a.Key], Value: b.Values[a.Value], Time: e.Time, Position: positionOf(serial, i),
+			Device: b.Devices[e.Device], Attribute: attribute.Key, Value: attribute.Value, Time: e.Time, Position: positionOf(serial, i),
 		})
 	}
 	return nil
+}
+
+// hasReading reports whether a message has an attribute's value as a reading. One that was parsed before the declaration has not.
+func hasReading(b *block.Block, e *block.Entry, a telemetry.Attribute) bool {
+	number, ok := a.Number()
+	return ok && slices.ContainsFunc(b.ReadingsOf(e), func(r block.Reading) bool {
+		return b.Sensors[r.Sensor] == a.Key && r.Value.Float64() == number.Float64()
+	})
+}
+
+func (m *Machine) fromMetadata() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sensors.FromMetadata()
 }
 
 // readPut reports the changes of a put.

@@ -74,6 +74,7 @@ type DB struct {
 	adapter        adapter
 	chunks         chunkLists
 	lag            lagMeter
+	changes        changeMeter
 	size           sizeCache
 	maintained     time.Time // the keeper's: when it last looked after the partitions
 	expiryFailures int       // the keeper's: passes of maintain that have failed in a row

@@ -13,6 +13,7 @@ type tally struct {
 	frequent      [tableCount]int // see writer
 	letters       map[string]int  // by kind
 	firstLetter   letter
+	changes       changeCounts // of live batches
 }
 
 // add counts the batches that a writer has put.
@@ -28,6 +29,10 @@ func (t *tally) add(w *writer) {
 			t.live[tableReadings] += len(b.Rows) - marked
 			t.live[tableMarked] += marked
 			t.live[tableChanges] += len(b.Changes)
+			if t.changes == nil {
+				t.changes = changeCounts{}
+			}
+			t.changes.addChanges(b.Changes)
 		}
 	}
 	for i := range w.letters {
@@ -68,6 +73,7 @@ func (db *DB) report(t *tally) {
 		}
 		db.adapter.written[table].Add(int64(rows))
 	}
+	db.changes.add(t.changes, time.Now(), db.changePeriod())
 	db.m.writeRows.Add(float64(t.rows - t.letters[kindReading]))
 	db.m.columnarRows.Add(float64(t.batched))
 	if t.rows > 0 {

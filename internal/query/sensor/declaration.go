@@ -62,6 +62,8 @@ type Declaration struct {
 	IgnoreNull bool      `json:"ignore_null,omitempty"`
 	MinChange  float64   `json:"min_change,omitempty"`
 	Interval   string    `json:"interval,omitempty"`
+	// FromMetadata makes each number under the metadata key Sensor a reading. It requires feature.Version13.
+	FromMetadata bool `json:"from_metadata,omitempty"`
 
 	offsets []zone.Offset // replace the machine's data for TimeZone in a State
 }
@@ -85,6 +87,8 @@ func (d *Declaration) Validate() error {
 		return fmt.Errorf("error_codes has more than %d values: use min and max", errorCodesMax)
 	case d.Interval != "" && d.MaxHold() == 0:
 		return fmt.Errorf("interval is %.40q: use a duration from 1ms to 366d", d.Interval)
+	case d.FromMetadata && (d.isPattern() || d.Devices != ""):
+		return errors.New("from_metadata applies to one name on all devices: remove the pattern and devices")
 	}
 	if err := d.validateReset(); err != nil || d.Devices == "" {
 		return err

@@ -95,6 +95,7 @@ type Registry struct {
 	mappings func() map[string]string
 	meanings func() meaning.Set
 	ordered  atomic.Pointer[[]setting]
+	metadata atomic.Pointer[[]string] // see FromMetadata
 }
 
 // NewRegistry takes the cluster's feature level, and its mappings by name and earlier meanings, which supply defaults.
@@ -134,7 +135,22 @@ func (r *Registry) Use(texts map[string]string) error {
 	all, err := Decode(texts)
 	ordered := byPrecedence(all)
 	r.ordered.Store(&ordered)
+	var metadata []string
+	for i := range ordered {
+		if ordered[i].FromMetadata {
+			metadata = append(metadata, ordered[i].Sensor)
+		}
+	}
+	r.metadata.Store(&metadata)
 	return err
+}
+
+// FromMetadata returns the metadata keys whose numbers are readings. The caller must not change the slice.
+func (r *Registry) FromMetadata() []string {
+	if r == nil || r.metadata.Load() == nil {
+		return nil
+	}
+	return *r.metadata.Load()
 }
 
 func byPrecedence(all map[string]Declaration) (ordered []setting) {

@@ -35,6 +35,7 @@ type State struct {
 	// The rest is derived.
 	ordered    []*compiled
 	attributes []string   // that selectors use
+	metadata   []string   // see FromMetadata
 	planned    bool       // some declaration has the type Planned
 	byNumber   []*summary // by the registry's number of a name
 	byName     map[string][]*compiled
@@ -74,12 +75,21 @@ func (s *State) Replace(texts map[string]string) {
 	s.ordered = compile(texts)
 	s.attributes = Attributes(texts)
 	s.planned = slices.ContainsFunc(s.ordered, func(d *compiled) bool { return d.Type == Planned })
+	s.metadata = nil
+	for _, d := range s.ordered {
+		if d.FromMetadata {
+			s.metadata = append(s.metadata, d.Sensor)
+		}
+	}
 	s.byNumber = nil
 	s.byName = map[string][]*compiled{}
 	if s.OnChange != nil {
 		s.OnChange()
 	}
 }
+
+// FromMetadata returns the metadata keys whose numbers are readings. The slice is never changed.
+func (s *State) FromMetadata() []string { return s.metadata }
 
 // HasPlanned reports whether any sensor is declared as planned. The State may be nil.
 func (s *State) HasPlanned() bool { return s != nil && s.planned }
