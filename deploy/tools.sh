@@ -171,6 +171,7 @@ for tool in "$@"; do
 	jq) from_debian jq ;;
 	mbedtls) once mbedtls from_conda mbedtls=3.6.3.1 ;; # Debian 12 has 2.28, whose connection IDs predate RFC 9146
 	telegraf) once telegraf from_go_module github.com/influxdata/telegraf v1.37.2 cmd/telegraf -tags=custom,inputs.docker_log,processors.rename,outputs.loki ;;
+	telegraf-pipeline) once telegraf-pipeline from_go_module github.com/influxdata/telegraf v1.37.2 cmd/telegraf -tags=custom,inputs.mqtt_consumer,parsers.json,outputs.postgresql ;;
 	debian-root) from_debian mmdebstrap openssh-client && once debian-root debian_root systemd,systemd-sysv,dbus,rpm,sudo,openssh-server,make,git ;;
 	terraform) once terraform from_conda terraform=1.15.5; from_debian jq ;;
 	terraform-provider-aws) once terraform-provider-aws from_conda --no-deps terraform-provider-aws=6.46.0 ;;

@@ -3,14 +3,11 @@ package million
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/prometheus/procfs"
 
-	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/bench/internal/usage"
 )
 
 // BareCopy is the baseline of a run with a database: more readings of the same fleet, copied into the same table in the order
@@ -29,51 +26,6 @@ const (
 	bareMessagesMax = 1_000_000
 )
 
-// serverCPU returns the CPU time of all processes of the database server so far, or 0 if they are not visible here.
-func serverCPU(conn *pgx.Conn) time.Duration {
-	backend, err := procfs.NewProc(int(conn.PgConn().PID()))
-	if err != nil {
-		return 0
-	}
-	// An unrelated local process can have the ID of a remote backend.
-	title, _ := backend.CmdLine()
-	stat, err := backend.Stat()
-	if words := strings.Fields(strings.Join(title, " ")); err != nil || !slices.Contains(words, "postgres:") || !slices.Contains(words, conn.Config().Database) {
-		return 0
-	}
-	for {
-		// A process that exits meanwhile would count twice or not at all.
-		exited, running := exitedChildrenCPU(stat.PPID), runningCPU(stat.PPID)
-		if exited == exitedChildrenCPU(stat.PPID) {
-			return exited + running
-		}
-	}
-}
-
-// runningCPU returns the CPU time of a process and its current children.
-func runningCPU(parent int) (total time.Duration) {
-	all, _ := procfs.AllProcs()
-	for _, p := range all {
-		if s, err := p.Stat(); err == nil && (s.PID == parent || s.PPID == parent) {
-			own, _ := bench.CPUOf(s.PID) // it may have exited just now
-			total += own
-		}
-	}
-	return total
-}
-
-func exitedChildrenCPU(parent int) time.Duration {
-	p, err := procfs.NewProc(parent)
-	if err != nil {
-		return 0
-	}
-	s, _ := p.Stat() // zero if the server has stopped
-	return time.Duration(s.CUTime+s.CSTime) * clockTick
-}
-
-// clockTick is the unit of times in proc(5).
-const clockTick = 10 * time.Millisecond
-
 // databaseWork is the progress of the database at one moment.
 type databaseWork struct {
 	cpu  time.Duration
@@ -87,7 +39,7 @@ func (r *run) databaseWork(ctx context.Context) (w databaseWork, err error) {
 	err = r.ask(ctx, "measure the database", func() error {
 		return r.db.with(ctx, func(conn *pgx.Conn) error {
 			ledger, err := r.clients[0].Ledger(ctx)
-			w = databaseWork{serverCPU(conn), flushedRows(ledger.Totals)}
+			w = databaseWork{usage.ServerCPU(conn), flushedRows(ledger.Totals)}
 			return err
 		})
 	})
@@ -99,7 +51,7 @@ func (d *database) bareCopy(ctx context.Context, s shape, steady *Steady) (*Bare
 	b := &BareCopy{}
 	err := d.with(ctx, func(conn *pgx.Conn) error {
 		columns := []string{"time", "device_id", "sensor", "value", "score", "received", "quality"}
-		cpu, began := serverCPU(conn), time.Now()
+		cpu, began := usage.ServerCPU(conn), time.Now()
 		for first := 0; first < min(s.devices, bareMessagesMax); first += bareMessagesMin {
 			n, err := conn.CopyFrom(ctx, pgx.Identifier{"telemetry"}, columns, s.bareRows(began, first))
 			if err != nil {
@@ -108,7 +60,7 @@ func (d *database) bareCopy(ctx context.Context, s shape, steady *Steady) (*Bare
 			b.Rows += n
 		}
 		b.Rate = float64(b.Rows) / time.Since(began).Seconds()
-		b.ServerCPU = (serverCPU(conn) - cpu).Seconds() * 1e6 / float64(b.Rows)
+		b.ServerCPU = (usage.ServerCPU(conn) - cpu).Seconds() * 1e6 / float64(b.Rows)
 		return nil
 	})
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/bench/internal/usage"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 )
 
@@ -123,17 +124,17 @@ const (
 
 // cost returns the server's CPU time in microseconds and its WAL bytes for some work, up to the next checkpoint.
 func (c *costRun) cost(work func()) (cpu, wal float64) {
-	before, position := serverCPU(c.conn), c.number(selectWAL)
+	before, position := usage.ServerCPU(c.conn), c.number(selectWAL)
 	work()
 	c.exec("checkpoint")
-	return float64((serverCPU(c.conn) - before).Microseconds()), c.number(selectWAL) - position
+	return float64((usage.ServerCPU(c.conn) - before).Microseconds()), c.number(selectWAL) - position
 }
 
 func (c *costRun) measure(ctx context.Context) (err error) {
 	c.conn, err = pgx.Connect(ctx, c.cfg.Database)
 	c.must(err)
 	defer c.conn.Close(ctx)
-	if serverCPU(c.conn) == 0 {
+	if usage.ServerCPU(c.conn) == 0 {
 		return errors.New("the server's processes are not visible on this machine")
 	}
 	cpu, wal := c.cost(func() { c.ingest(ctx) })
