@@ -25,7 +25,7 @@ const (
 	// and answers of some 30 bytes each, for every group many times over.
 	controlPendingBytes = 4 << 20
 	// A response above largeFrameBytes does not count against the limit of its queue, which one
-	// list of a large fleet can exceed. Such responses have room for largeFramesMax of the largest frames.
+	// list of a large fleet can exceed. Such responses have as much room again, and at least that of largeFramesMax of the largest frames.
 	largeFrameBytes = 64 << 10
 	largeFramesMax  = 2
 )
@@ -202,7 +202,7 @@ func (c *conn) respond(h header, f *frame) {
 		c.m.frames.put(f)
 		return
 	}
-	if f.isLarge() && q.large+len(f.buf) > largeFramesMax*c.m.cfg.FrameBytesMax {
+	if f.isLarge() && q.large+len(f.buf) > max(largeFramesMax*c.m.cfg.FrameBytesMax, c.limit(f.class)) {
 		c.mu.Unlock()
 		c.m.frames.put(f)
 		c.m.metrics.busy.WithLabelValues("write queue").Inc()
