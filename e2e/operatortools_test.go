@@ -121,6 +121,10 @@ func testAuditExportGoesOnAfterARollback(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "hashless.hashes")); err != nil {
 		t.Fatal(err)
 	}
+	// The export compares this time with those of the records, and the file system does not follow a simulated clock.
+	if err := os.Chtimes(filepath.Join(dir, "hashless"), time.Time{}, time.Now()); err != nil {
+		t.Fatal(err)
+	}
 	rollBack()
 	createTokens("new-1")
 	wants(t, "from a shorter log", export("shorter"), "rolled back", "new-1")
