@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,12 @@ func zeroPage(b []byte, at int) []byte {
 // damageWithin is how long a node with a damaged log may take to say so.
 const damageWithin = 2 * time.Minute
 
+var (
+	// The log itself must find its damage. If it drops entries silently, the peers report a rollback, but only while they are up.
+	damagedLog = regexp.MustCompile(`log segment \S+ is damaged`)
+	anyDamage  = regexp.MustCompile(`damage|corrupt`)
+)
+
 func damage(h harm) func(context.Context, *Run) error {
 	return func(ctx context.Context, r *Run) error {
 		victim := r.rng.IntN(nodesCount)
@@ -55,7 +62,7 @@ func damage(h harm) func(context.Context, *Run) error {
 		if err := spoil(n.Data, h, r.rng); err != nil {
 			return err
 		}
-		if _, err := r.startDamaged(ctx, victim); err != nil {
+		if _, err := r.startDamaged(ctx, victim, damagedLog); err != nil {
 			return err
 		}
 		return r.rebuilt(ctx)
@@ -64,7 +71,7 @@ func damage(h harm) func(context.Context, *Run) error {
 
 // startDamaged starts a node whose disk was spoiled, waits until it has said so, and
 // returns how much it had said before.
-func (r *Run) startDamaged(ctx context.Context, victim int) (before int, err error) {
+func (r *Run) startDamaged(ctx context.Context, victim int, report *regexp.Regexp) (before int, err error) {
 	said, err := r.said(victim, 0)
 	if err != nil {
 		return 0, err
@@ -73,18 +80,18 @@ func (r *Run) startDamaged(ctx context.Context, victim int) (before int, err err
 	if err := r.Cluster.Nodes()[victim].Start(); err != nil {
 		return 0, err
 	}
-	return len(said), r.notices(ctx, victim, len(said))
+	return len(said), r.notices(ctx, victim, len(said), report)
 }
 
 // notices waits until a node has said that it is damaged.
-func (r *Run) notices(ctx context.Context, node, from int) error {
+func (r *Run) notices(ctx context.Context, node, from int, report *regexp.Regexp) error {
 	n := r.Cluster.Nodes()[node]
 	for end := time.Now().Add(damageWithin); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 50*time.Millisecond) {
 		text, err := r.said(node, from)
 		if err != nil {
 			return err
 		}
-		if strings.Contains(text, "damage") || strings.Contains(text, "corrupt") {
+		if report.MatchString(text) {
 			return nil
 		}
 		if !n.Running() {
@@ -227,7 +234,7 @@ func damageSnapshot(h harm) func(context.Context, *Run) error {
 		if err := spoilSnapshots(dir, h, r.rng); err != nil {
 			return err
 		}
-		before, err := r.startDamaged(ctx, victim)
+		before, err := r.startDamaged(ctx, victim, anyDamage)
 		if err != nil {
 			return err
 		}
