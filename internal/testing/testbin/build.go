@@ -80,7 +80,8 @@ func (v Variant) build() (string, error) {
 	pkg := cmp.Or(v.Package, "github.com/sluice-iot/sluice/cmd/sluice")
 	binary := filepath.Join(target, path.Base(pkg))
 	if given := os.Getenv(BinaryEnv); given != "" && v == (Variant{}) {
-		return binary, os.Symlink(given, binary)
+		// Through a link, the program would print another path than the one that tests know.
+		return binary, exec.Command("cp", given, binary).Run()
 	}
 	// Unlike "go build", "go run" strips the executable and keeps it in the build
 	// cache, so test packages share one link. "-exec cp" copies it from there.
