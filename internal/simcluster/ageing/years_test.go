@@ -121,6 +121,14 @@ func liveHeap() int64 {
 	return readMetric("/gc/heap/live:bytes")
 }
 
+// allocatedBytes is exact. The runtime's metric counts small objects only when their span is full, which moves
+// tens of kilobytes from one sample to the next.
+func allocatedBytes() int64 {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.TotalAlloc)
+}
+
 func readMetric(name string) int64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
@@ -135,10 +143,10 @@ func cpuMicros() int64 {
 
 // cost records the work of all nodes during do.
 func (f figures) cost(name string, do func()) {
-	allocated, cpu := readMetric("/gc/heap/allocs:bytes"), cpuMicros()
+	allocated, cpu := allocatedBytes(), cpuMicros()
 	do()
 	f.add(name+", CPU us", cpuMicros()-cpu)
-	f.add(name+", bytes allocated", readMetric("/gc/heap/allocs:bytes")-allocated)
+	f.add(name+", bytes allocated", allocatedBytes()-allocated)
 }
 
 // queryDay reads one day of the whole fleet.
