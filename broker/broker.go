@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/lib/workqueue"
 	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -69,6 +70,7 @@ type Broker struct {
 	yielding                    yielding
 	load                        averages
 	closers                     closeQueue
+	readers, pumps              workqueue.Queue[*conn]
 	rechecks                    shardScan[bool]
 	redirects                   shardScan[time.Duration]
 	limitWarning                rate.Sometimes

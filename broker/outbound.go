@@ -8,6 +8,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/broker/poll"
 	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 )
 
@@ -109,10 +110,7 @@ func (c *conn) write(out []byte, inserts []insert, broken bool) {
 		c.b.metrics.writes.Inc()
 		c.b.traffic.wrote(out, inserts)
 		if len(inserts) == 0 && len(out) <= portionBytes {
-			var n int
-			if n, err = c.Conn.Write(out); err != nil { // this fits the stack that a goroutine begins with
-				err = c.resumeWrite(net.Buffers{out[n:]}, err)
-			}
+			err = c.writePortion(out)
 		} else {
 			err = c.writeAll(out, inserts)
 		}
@@ -132,6 +130,30 @@ func (c *conn) write(out []byte, inserts []insert, broken bool) {
 	c.mu.Unlock()
 }
 
+// writePortion sets a deadline only if the write may have to wait, because a timer costs half as much as decoding a publish.
+func (c *conn) writePortion(out []byte) error {
+	if socket, plain := c.reader.socket.(*poll.Socket); plain {
+		out = out[socket.TryWrite(out):]
+		if len(out) == 0 {
+			return nil
+		}
+	}
+	c.renewWriteDeadline()
+	n, err := c.Conn.Write(out)
+	if err != nil {
+		return c.resumeWrite(net.Buffers{out[n:]}, err)
+	}
+	return nil
+}
+
+func (c *conn) renewWriteDeadline() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.life.isClosing() { // otherwise a shorter deadline is set
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.b.cfg.WriteTimeout)) // a closed socket fails the write
+	}
+}
+
 // writeAll writes out with the inserts in their places, portion by portion.
 func (c *conn) writeAll(out []byte, inserts []insert) error {
 	vector := make(net.Buffers, 0, 2*len(inserts)+1)
@@ -148,6 +170,7 @@ func (c *conn) writeAll(out []byte, inserts []insert) error {
 			size += len(vector[n])
 			n++
 		}
+		c.renewWriteDeadline()
 		if err := c.writeVector(vector[:n]); err != nil {
 			return err
 		}
@@ -181,14 +204,11 @@ func (c *conn) resumeWrite(rest net.Buffers, err error) error {
 	})
 }
 
-// wrotePortion gives the client time for the next one.
+// wrotePortion records the progress of a long write.
 func (c *conn) wrotePortion(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.out.inWrite -= size
 	now := c.b.elapsed()
 	c.out.writeBegan, c.out.lastWrite = now, now-c.out.writeBegan
-	if !c.life.isClosing() { // else its end has set a shorter deadline
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.b.cfg.WriteTimeout)) // a dead socket fails the write
-	}
 }

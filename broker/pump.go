@@ -11,14 +11,15 @@ func (c *conn) startPumpLocked() {
 	}
 	c.out.pumping = true
 	c.b.running.Add(1)
-	go c.pump()
+	c.b.pumps.Go((*conn).pump, c)
 }
 
 // pump routes committed publishes, acknowledges them, submits waiting ones and writes the buffer, until no work is left. More
 // packets accumulate during a write, so a burst of commits needs only a few writes.
 func (c *conn) pump() {
 	defer c.b.running.Done()
-	var answered, admitted, routable []*publish
+	answered := make([]*publish, 0, 4) // on the stack
+	var admitted, routable []*publish
 	for {
 		c.mu.Lock()
 		c.in.submitting = false
@@ -63,9 +64,6 @@ func (c *conn) stopPumpLocked() {
 func (c *conn) beginWriteLocked() ([]byte, []insert) {
 	if len(c.out.buffer) == 0 {
 		return nil, nil
-	}
-	if !c.life.isClosing() { // otherwise a shorter deadline is set
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.b.cfg.WriteTimeout)) // a closed socket fails the write
 	}
 	return c.out.beginWrite(c.b.elapsed())
 }

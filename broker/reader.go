@@ -16,13 +16,13 @@ import (
 	"github.com/sluice-iot/sluice/broker/poll"
 )
 
-// busyShare of IdleAfter: a connection that is woken again this soon keeps its
-// goroutine, because waiting in a read is cheaper than being woken.
+// busyShare of IdleAfter: a connection that is woken again this soon keeps its goroutine and its buffers, unless it sends one
+// small packet at a time. Thousands of those are read faster by a few goroutines.
 const busyShare = 5
 
 // reader is the state of reading. The goroutine in conn.run owns it. Times count from the start of the broker.
 type reader struct {
-	socket    socket        // nil if the connection keeps its goroutine while it waits
+	socket    socket        // nil if the connection keeps its goroutine while it waits; constant after CONNECT
 	lastInput time.Duration // of the latest packet, or part of one
 	started   time.Duration // of the present goroutine
 	deadline  time.Duration // the read deadline that is set; 0 is none
@@ -149,7 +149,8 @@ func growStack(use bool) {
 }
 
 func (c *conn) readPackets(now time.Duration) error {
-	busy := now-c.reader.started < c.b.cfg.IdleAfter/busyShare
+	frequent := now-c.reader.started < c.b.cfg.IdleAfter/busyShare
+	busy := false
 	c.reader.started = now
 	in := c.b.buffers.get()
 	defer func() { c.b.buffers.put(in) }()
@@ -167,6 +168,9 @@ func (c *conn) readPackets(now time.Duration) error {
 			return err
 		}
 		rest := copy(in, in[used:])
+		if frequent && (rest > 0 || c.reader.uncounted > 1) {
+			busy = true
+		}
 		if used > 0 {
 			c.reader.lastInput = c.b.elapsed()
 			if u, ok := c.rights.(Uplink); ok {
@@ -415,5 +419,5 @@ func (c *conn) wakeLocked() {
 		c.b.closers.add(c)
 		return
 	}
-	go c.run()
+	c.b.readers.Go((*conn).run, c)
 }

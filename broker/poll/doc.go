@@ -8,10 +8,10 @@
 //
 //   - Ready is called at most once per Arm, and never without one that is not used up;
 //     a call may come for nothing, because a descriptor's number is used again.
-//   - Nothing is read or written but what TryRead is asked to read.
+//   - Only TryRead reads, and only TryWrite writes.
 //   - A closed socket is forgotten by the kernel, and by the poller after Forget.
 //
-// Ready runs on the poller's goroutine and must not block. All methods may be called
+// Ready usually runs on the poller's goroutine, and must not block. All methods may be called
 // from any goroutine. Only Linux has it; elsewhere New answers errors.ErrUnsupported
 // and connections keep their goroutines.
 //

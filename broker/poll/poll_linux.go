@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,7 +25,7 @@ type Poller struct {
 
 	mu      sync.RWMutex
 	sockets []*Socket // by descriptor; grows to the highest number in use
-	closed  bool
+	closed  atomic.Bool
 }
 
 // Socket is one TCP connection known to a Poller.
@@ -32,9 +33,18 @@ type Socket struct {
 	poller *Poller
 	raw    syscall.RawConn
 	ready  func()
-	fd     int  // once added
-	added  bool // guarded by whoever calls Arm and Forget: one at a time
+	fd     int32 // once added
+	state  atomic.Uint32
 }
+
+// Bits of Socket.state. The descriptor stays in epoll, which reports each arrival once. So a message costs one read, without a
+// system call to arm the socket or to find it empty.
+const (
+	added   = 1 << iota // epoll has the descriptor
+	armed               // the next event calls ready
+	drained             // a read has emptied the socket, and no event has followed
+	unusual             // a short read proves nothing, because the end, an error or urgent data may follow
+)
 
 // New starts a poller.
 func New() (*Poller, error) {
@@ -66,35 +76,71 @@ func (p *Poller) Socket(nc *net.TCPConn, ready func()) (*Socket, error) {
 	return &Socket{poller: p, raw: raw, ready: ready}, nil
 }
 
-// read is one attempt to read. A closure and its variables would be allocated each time.
-type read struct {
-	try func(fd uintptr) bool
-	b   []byte
-	n   int
-	err error
+// attempt is one read or write. A closure and its variables would be allocated each time.
+type attempt struct {
+	read   func(fd uintptr) bool
+	write  func(fd uintptr)
+	socket *Socket
+	b      []byte
+	n      int
+	err    error
 }
 
-var reads = sync.Pool{New: func() any {
-	r := new(read)
-	r.try = func(fd uintptr) bool {
-		for {
-			if r.n, r.err = unix.Read(int(fd), r.b); r.err != unix.EINTR {
-				return true
-			}
-		}
+var attempts = sync.Pool{New: func() any {
+	a := new(attempt)
+	a.read = func(fd uintptr) bool {
+		a.n, a.err = a.socket.read(int(fd), a.b)
+		return true
 	}
-	return r
+	a.write = func(fd uintptr) { a.n, a.err = unix.Write(int(fd), a.b) }
+	return a
 }}
 
+func (s *Socket) newAttempt(b []byte) *attempt {
+	a := attempts.Get().(*attempt)
+	a.socket = s
+	a.b = b
+	return a
+}
+
+// finish returns the result, and recycles a.
+func (a *attempt) finish() (int, error) {
+	n, err := a.n, a.err
+	*a = attempt{read: a.read, write: a.write}
+	attempts.Put(a)
+	return n, err
+}
+
+func (s *Socket) read(fd int, b []byte) (n int, err error) {
+	// The bit is set before the read, so that an event during the read clears it.
+	if s.state.Or(drained)&(added|drained|unusual) == added|drained {
+		return 0, unix.EAGAIN
+	}
+	for err = unix.EINTR; err == unix.EINTR; {
+		n, err = unix.Read(fd, b)
+	}
+	if err != unix.EAGAIN && (n <= 0 || n == len(b) || s.state.Load()&unusual != 0) {
+		s.state.And(^uint32(drained))
+	}
+	return n, err
+}
+
+// TryWrite writes as much of b as the socket takes at once, whatever its deadline. An ordinary write of the rest reports any error.
+// No other write may be in progress.
+func (s *Socket) TryWrite(b []byte) int {
+	a := s.newAttempt(b)
+	_ = s.raw.Control(a.write) // a closed socket takes nothing
+	n, _ := a.finish()
+	return max(n, 0)
+}
+
 // TryRead reads what is there, ErrWouldBlock when nothing is, io.EOF at the end. The
-// connection's read deadline applies: one that is over is an error.
+// connection's read deadline applies: one that is over is an error. After the first Arm,
+// new bytes count as there once the poller has noticed them.
 func (s *Socket) TryRead(b []byte) (int, error) {
-	r := reads.Get().(*read)
-	r.b = b
-	rerr := s.raw.Read(r.try)
-	n, err := r.n, r.err
-	r.b = nil
-	reads.Put(r)
+	a := s.newAttempt(b)
+	rerr := s.raw.Read(a.read)
+	n, err := a.finish()
 	switch {
 	case rerr != nil:
 		return 0, rerr
@@ -137,43 +183,61 @@ func InputAge(nc *net.TCPConn) (age time.Duration) {
 // Arm asks for one call of ready when there is something to read, or the end, or an
 // error. It does not block; ready may run before it returns.
 func (s *Socket) Arm() error {
+	if s.poller.closed.Load() {
+		return ErrClosed
+	}
+	if s.state.Load()&added == 0 {
+		return s.add()
+	}
+	if err := s.raw.Control(func(uintptr) {}); err != nil {
+		return err
+	}
+	if s.state.Or(armed)&drained == 0 && s.state.And(^uint32(armed))&armed != 0 {
+		go s.ready() // the caller may hold a lock that ready needs
+	}
+	return nil
+}
+
+// add gives the descriptor to epoll, which reports the bytes that are already there.
+func (s *Socket) add() error {
 	var err error
-	if rerr := s.raw.Control(func(fd uintptr) { err = s.poller.arm(s, int(fd)) }); rerr != nil {
-		return rerr
+	s.state.Store(added | armed | drained)
+	if rerr := s.raw.Control(func(fd uintptr) { err = s.poller.add(s, int(fd)) }); rerr != nil {
+		err = rerr
+	}
+	if err != nil {
+		s.Forget()
+		s.state.Store(0)
 	}
 	return err
 }
 
-func (p *Poller) arm(s *Socket, fd int) error {
+func (p *Poller) add(s *Socket, fd int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
+	if p.closed.Load() {
 		return ErrClosed
 	}
 	for fd >= len(p.sockets) {
 		p.sockets = append(p.sockets, make([]*Socket, max(64, len(p.sockets)/4))...)
 	}
 	p.sockets[fd] = s
-	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLONESHOT, Fd: int32(fd)}
-	op := unix.EPOLL_CTL_ADD
-	if s.added {
-		op = unix.EPOLL_CTL_MOD
-	}
-	if err := unix.EpollCtl(p.epoll, op, fd, &event); err != nil {
+	s.fd = int32(fd)
+	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLRDHUP | unix.EPOLLET, Fd: s.fd}
+	if err := unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &event); err != nil {
 		return fmt.Errorf("watch descriptor: %w", err)
 	}
-	s.fd, s.added = fd, true
 	return nil
 }
 
 // Forget drops the poller's reference to s; call it when the connection ends.
 func (s *Socket) Forget() {
-	if !s.added {
+	if s.state.Load()&added == 0 {
 		return
 	}
 	s.poller.mu.Lock()
 	defer s.poller.mu.Unlock()
-	if s.poller.sockets[s.fd] == s {
+	if int(s.fd) < len(s.poller.sockets) && s.poller.sockets[s.fd] == s {
 		s.poller.sockets[s.fd] = nil
 	}
 }
@@ -205,7 +269,13 @@ func (p *Poller) notify(events []unix.EpollEvent) {
 		p.mu.RLock()
 		s := p.sockets[e.Fd]
 		p.mu.RUnlock()
-		if s != nil {
+		if s == nil {
+			continue
+		}
+		if e.Events != unix.EPOLLIN {
+			s.state.Or(unusual)
+		}
+		if s.state.And(^uint32(armed|drained))&armed != 0 {
 			s.ready()
 		}
 	}
@@ -214,12 +284,11 @@ func (p *Poller) notify(events []unix.EpollEvent) {
 // Close ends the goroutine. Sockets stay open and are not reported any more.
 func (p *Poller) Close() error {
 	p.mu.Lock()
-	if p.closed {
-		p.mu.Unlock()
+	wasClosed := p.closed.Swap(true)
+	p.mu.Unlock()
+	if wasClosed {
 		return nil
 	}
-	p.closed = true
-	p.mu.Unlock()
 	err := p.file.Close()
 	<-p.done
 	return err

@@ -26,6 +26,9 @@ func (*Poller) Close() error { return nil }
 // TryRead is never reached without a poller.
 func (*Socket) TryRead([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
+// TryWrite is never reached without a poller.
+func (*Socket) TryWrite([]byte) int { return 0 }
+
 // Arm is never reached without a poller.
 func (*Socket) Arm() error { return errors.ErrUnsupported }
 
