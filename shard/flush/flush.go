@@ -121,6 +121,7 @@ type Node struct {
 	windows chan struct{} // batch windows that are being written: one at a time
 	sorting chan struct{} // runs that are being sorted: one at a time
 	pace    pace          // of the late lanes
+	stagger stagger       // of the live lanes
 	back    atomic.Pointer[chan struct{}]
 	memory  rowMemory
 

@@ -232,7 +232,11 @@ func (f *Flusher) laneDue(l *lane, now time.Time) (span, bool) {
 		l.since = time.Time{}
 		return span{}, false
 	}
-	if l.since.IsZero() {
+	switch {
+	case !l.since.IsZero():
+	case l.lane == telemetry.LaneLive:
+		l.since = f.node.stagger.liveBeat(now, interval, f.id)
+	default:
 		l.since = beat(now, interval)
 	}
 	if rows < uint64(rowsMax) && now.Sub(l.since) < interval && max(from, p.Durable) >= f.hurry.Load() {
@@ -312,8 +316,9 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	kind := f.turnOf(l)
 	if l.lane == telemetry.LaneLive {
 		defer f.node.pace.begins()()
-		f.node.rowWrites.add(1)
-		defer f.node.rowWrites.add(-1)
+		groups, _ := f.node.stagger.groups(time.Now(), f.node.cfg.Interval)
+		f.node.rowWrites.add(groups)
+		defer f.node.rowWrites.add(-groups)
 	}
 	if err := f.turn(ctx, kind); err != nil {
 		return 0, err
@@ -355,6 +360,7 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	case telemetry.LaneBacklog:
 		f.node.metrics.backlog.Add(float64(len(b.Rows)))
 	default:
+		f.node.stagger.wrote(time.Now(), f.node.cfg.Interval, f.id, len(b.Rows)+len(b.Changes))
 		if len(b.Rows) > 0 {
 			f.node.pace.wrote(time.Now())
 		}

@@ -1,7 +1,6 @@
 package flush
 
 import (
-	"math"
 	"math/rand/v2"
 	"time"
 )
@@ -57,7 +56,6 @@ func (f *Flusher) deadline(devices int) time.Time {
 
 // nextTurn returns the shard's first moment after a time, of one in each interval.
 func (f *Flusher) nextTurn(after time.Time, interval time.Duration) time.Time {
-	_, part := math.Modf(float64(f.id) * math.Phi) // multiples of the golden ratio lie evenly, however many there are
-	phase := time.Duration(part * float64(interval))
+	phase := time.Duration(evenly(f.id) * float64(interval))
 	return after.Add(-phase).Truncate(interval).Add(phase + interval)
 }

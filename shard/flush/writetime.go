@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// WriteTimes returns the total time of this node's live writes to a database, including those in progress.
+// WriteTimes returns the total time of this node's live writes to a database, including those in progress. Shards that write in
+// several groups count as if each had waited for all groups.
 func (n *Node) WriteTimes() (rows, windows time.Duration) {
 	return n.rowWrites.add(0), n.windowWrites.add(0)
 }
