@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -41,6 +42,8 @@ type pace struct {
 	least    time.Duration    // that a block took in this step
 	bases    [2]time.Duration // the least in the present and in the last baseEvery; 0: none
 	based    time.Time
+
+	congestion congestion
 }
 
 const (
@@ -95,6 +98,7 @@ func (p *pace) answered(now time.Time, messages int, took time.Duration) {
 		took := p.waited / float64(p.messages)
 		p.took.Store(int64(took * float64(time.Second)))
 		p.judged = now
+		background.ReportCongestion(p.congestion.observe(now, time.Duration(p.took.Load())))
 		if p.target > 0 {
 			p.boundLocked(now, took)
 		}

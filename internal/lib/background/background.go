@@ -33,6 +33,7 @@ const (
 type Work struct {
 	began, resumed time.Time
 	within         time.Duration
+	paused         time.Duration // during congestion, in total
 	slice          time.Duration // if not 0, it does not grow
 	pacer          *pacer        // of a query
 }
@@ -79,11 +80,14 @@ func (w *Work) Yield() {
 		return
 	}
 	slice := w.slice
-	if age := now.Sub(w.began); slice == 0 && age < w.within {
+	if age := now.Sub(w.began) - w.paused; slice == 0 && age < w.within {
 		slice = sliceMin << (doublings * age / w.within)
 	}
 	if slice > 0 && now.Sub(w.resumed) >= slice {
 		time.Sleep(rest)
+		if w.slice == 0 {
+			w.awaitCalm()
+		}
 		w.resumed = time.Now()
 	}
 }
