@@ -9,7 +9,9 @@ import (
 // interned lets devices share the memory of a short value: a fleet has few versions, models and strengths of signal. A copy
 // for each device would be a third of the objects that the garbage collector looks at, and a wait for memory whenever it is read.
 // A value stays here until another one needs its place.
-type interned [256]string
+//
+// A hash selects a set of four values. With single places, two frequent values would keep displacing each other.
+type interned [128][4]string
 
 const internBytesMax = 64
 
@@ -18,9 +20,13 @@ func (t *interned) of(value string) string {
 	if len(value) > internBytesMax {
 		return strings.Clone(value)
 	}
-	kept := &t[xxhash.Sum64String(value)%uint64(len(t))]
-	if *kept != value {
-		*kept = strings.Clone(value)
+	set := &t[xxhash.Sum64String(value)%uint64(len(t))]
+	for _, kept := range set {
+		if kept == value {
+			return kept
+		}
 	}
-	return *kept
+	copy(set[1:], set[:])
+	set[0] = strings.Clone(value)
+	return set[0]
 }

@@ -2,6 +2,7 @@ package attributes
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"unsafe"
@@ -25,6 +26,21 @@ func TestEqualValuesShareMemoryButNotThatOfTheirBlock(t *testing.T) {
 	for i, got := range kept {
 		if got != value(i) {
 			t.Fatalf("value %d has become %q, want %q", i, got, value(i))
+		}
+	}
+}
+
+func TestFrequentValuesDoNotDisplaceEachOther(t *testing.T) {
+	var table interned
+	first := map[string]*byte{}
+	for range 3 {
+		for strength := -120; strength < -30; strength++ {
+			value := strconv.Itoa(strength)
+			data := unsafe.StringData(table.of(value))
+			if earlier, ok := first[value]; ok && earlier != data {
+				t.Fatalf("%s was copied again", value)
+			}
+			first[value] = data
 		}
 	}
 }

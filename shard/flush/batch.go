@@ -2,6 +2,7 @@ package flush
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -185,7 +186,10 @@ func (m *rowMemory) take(n int) []telemetry.Row {
 	if have := m.pool.Take(); have != nil && cap(*have) >= n {
 		return (*have)[:0]
 	}
-	if n > rowsRound {
+	switch {
+	case n > rowsLarge/4 && n <= rowsLarge+rowsRound: // the files of a large shard differ twofold in size
+		n = min(1<<bits.Len(uint(n)), rowsLarge+rowsRound)
+	case n > rowsRound:
 		n = (n + rowsRound - 1) / rowsRound * rowsRound
 	}
 	return make([]telemetry.Row, 0, n)
