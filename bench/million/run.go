@@ -233,6 +233,10 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 			return nil, err
 		}
 	}
+	due := r.fleet.count().due // registering a device costs more than a message, so later ones have queued
+	if err := r.await(ctx, "wait for the backlog behind the first messages", func() bool { return r.fleet.count().acked >= due }); err != nil {
+		return nil, err
+	}
 	if err := sleep(ctx, time.Until(r.fleet.start.Add(r.cfg.BatchWindow))); err != nil {
 		return nil, err
 	}
