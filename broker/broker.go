@@ -52,6 +52,7 @@ type Broker struct {
 	buffers                     readBuffers
 	started                     time.Time
 	lateCommit                  atomic.Int64 // since started, see overloaded; 0: none
+	crowdedUntil                atomic.Int64 // since started, see isCrowded
 	loginGeneration             atomic.Uint64
 	sessions                    sessions
 	cluster                     Cluster

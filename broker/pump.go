@@ -11,7 +11,11 @@ func (c *conn) startPumpLocked() {
 	}
 	c.out.pumping = true
 	c.b.running.Add(1)
-	c.b.pumps.Go((*conn).pump, c)
+	if c.life.parked && c.in.len() == 1 {
+		c.b.pumps.Go((*conn).pump, c)
+	} else {
+		go c.pump() // it starts later than a queued one, so more packets share its write
+	}
 }
 
 // pump routes committed publishes, acknowledges them, submits waiting ones and writes the buffer, until no work is left. More

@@ -16,9 +16,24 @@ import (
 	"github.com/sluice-iot/sluice/broker/poll"
 )
 
-// busyShare of IdleAfter: a connection that is woken again this soon keeps its goroutine and its buffers, unless it sends one
-// small packet at a time. Thousands of those are read faster by a few goroutines.
-const busyShare = 5
+const (
+	// busyShare of IdleAfter: a connection that is woken again this soon keeps its goroutine, because waiting in a read is
+	// cheaper than being woken.
+	busyShare = 5
+	// With crowdFrom publishes in flight, many connections become readable together, and a few goroutines read them faster.
+	// For crowdLasts afterwards, only a connection with a stream of packets keeps its goroutine.
+	crowdFrom  = 512
+	crowdLasts = time.Second
+)
+
+func (b *Broker) isCrowded(now time.Duration) bool {
+	until := time.Duration(b.crowdedUntil.Load())
+	if until-now < crowdLasts/2 && b.inFlight.Load() >= crowdFrom {
+		b.crowdedUntil.Store(int64(now + crowdLasts))
+		return true
+	}
+	return now < until
+}
 
 // reader is the state of reading. The goroutine in conn.run owns it. Times count from the start of the broker.
 type reader struct {
@@ -150,7 +165,7 @@ func growStack(use bool) {
 
 func (c *conn) readPackets(now time.Duration) error {
 	frequent := now-c.reader.started < c.b.cfg.IdleAfter/busyShare
-	busy := false
+	streaming := false
 	c.reader.started = now
 	in := c.b.buffers.get()
 	defer func() { c.b.buffers.put(in) }()
@@ -168,8 +183,8 @@ func (c *conn) readPackets(now time.Duration) error {
 			return err
 		}
 		rest := copy(in, in[used:])
-		if frequent && (rest > 0 || c.reader.uncounted > 1) {
-			busy = true
+		if rest > 0 || c.reader.uncounted > 1 {
+			streaming = true
 		}
 		if used > 0 {
 			c.reader.lastInput = c.b.elapsed()
@@ -187,6 +202,7 @@ func (c *conn) readPackets(now time.Duration) error {
 		if in = in[:rest]; rest == cap(in) {
 			in = c.b.buffers.grow(in) // grows with what has arrived, not with what a length promises
 		}
+		busy := frequent && (streaming || !c.b.isCrowded(c.reader.lastInput))
 		n, err := c.readMore(in[rest:cap(in)], busy)
 		switch {
 		case n > 0: // TLS gives the last bytes and the end at once; the end comes again
@@ -303,11 +319,22 @@ func (c *conn) decode(pk *packets.Packet, first byte, body []byte) (err error) {
 // poll.ErrWouldBlock when it should: at once if it is not busy, else after IdleAfter.
 func (c *conn) readMore(p []byte, busy bool) (int, error) {
 	if c.reader.socket != nil && !busy {
+		if c.reader.deadline != 0 { // it was busy until now
+			if err := c.unblock(); err != nil {
+				return 0, err
+			}
+		}
 		n, err := c.reader.socket.TryRead(p)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return 0, errEnding // only the end of the connection sets one here
 		}
 		return n, err
+	}
+	switch s := c.reader.socket.(type) {
+	case *poll.Socket:
+		s.Release()
+	case *layered:
+		s.below.socket.Release()
 	}
 	for {
 		if err := c.setDeadline(c.b.elapsed()); err != nil {

@@ -167,3 +167,20 @@ func countGoroutines(function string) int {
 	buf := make([]byte, 1<<20)
 	return strings.Count(string(buf[:runtime.Stack(buf, true)]), function)
 }
+
+func TestOnACrowdedNodeAFrequentPublisherParks(t *testing.T) {
+	t.Parallel()
+	m := newMemory()
+	m.auto = applied
+	b := start(t, Config{IdleAfter: time.Hour}, m) // every connection is frequent, and none parks because of silence
+	c, _ := dial(t, b, 5, "c1", connectOptions{})
+	c.publish(pub{topic: topic1, payload: "{}", qos: 1, id: 1})
+	c.expect(packets.Puback, 1)
+	b.inFlight.Add(crowdFrom)
+	defer b.inFlight.Add(-crowdFrom)
+	for id := uint16(2); id < 5; id++ {
+		c.publish(pub{topic: topic1, payload: "{}", qos: 1, id: id})
+		c.expect(packets.Puback, id)
+		waitParked(t, b, "c1")
+	}
+}

@@ -230,6 +230,26 @@ func (p *Poller) add(s *Socket, fd int) error {
 	return nil
 }
 
+// Release stops watching a socket that is not armed, until the next Arm. Each arrival would otherwise wake the poller for
+// nothing while a goroutine waits in an ordinary read.
+func (s *Socket) Release() {
+	if s.state.Load()&added == 0 {
+		return
+	}
+	removed := false
+	_ = s.raw.Control(func(fd uintptr) { removed = s.poller.remove(int(fd)) }) // a closed socket has left epoll
+	if removed {
+		s.Forget()
+		s.state.Store(0)
+	}
+}
+
+func (p *Poller) remove(fd int) bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return !p.closed.Load() && unix.EpollCtl(p.epoll, unix.EPOLL_CTL_DEL, fd, nil) == nil
+}
+
 // Forget drops the poller's reference to s; call it when the connection ends.
 func (s *Socket) Forget() {
 	if s.state.Load()&added == 0 {

@@ -32,6 +32,9 @@ func (*Socket) TryWrite([]byte) int { return 0 }
 // Arm is never reached without a poller.
 func (*Socket) Arm() error { return errors.ErrUnsupported }
 
+// Release is never reached without a poller.
+func (*Socket) Release() {}
+
 // Forget is never reached without a poller.
 func (*Socket) Forget() {}
 

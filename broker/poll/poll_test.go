@@ -199,3 +199,115 @@ func TestEndOfTheOtherSideIsSeenBehindWhatItSent(t *testing.T) {
 		}
 	}
 }
+
+// drain reads as the broker does: until the socket is empty, and then again after each call of ready.
+func drain(t *testing.T, s armable, woken chan struct{}, buf []byte) (got []byte) {
+	t.Helper()
+	for {
+		n, err := s.TryRead(buf)
+		got = append(got, buf[:n]...)
+		switch {
+		case errors.Is(err, io.EOF):
+			return got
+		case errors.Is(err, ErrWouldBlock):
+			if err := s.Arm(); err != nil {
+				t.Fatal(err)
+			}
+			wait(t, woken)
+		case err != nil:
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestEndThatArrivesWithTheLastBytesIsRead(t *testing.T) {
+	here, there := pair(t)
+	s, woken := socket(t, poller(t), here)
+	write(t, there, "last")
+	there.Close()
+	if err := s.Arm(); err != nil {
+		t.Fatal(err)
+	}
+	wait(t, woken)
+	if got := drain(t, s, woken, make([]byte, 100)); string(got) != "last" {
+		t.Errorf("read %q", got)
+	}
+}
+
+// A byte that arrives between a read and Arm must not be missed: the other side sends nothing more until it is echoed.
+func TestNoArrivalIsMissed(t *testing.T) {
+	here, there := pair(t)
+	s, woken := socket(t, poller(t), here)
+	go func() {
+		defer there.Close()
+		for i := range 5000 {
+			message := make([]byte, 1+i%9)
+			if _, err := there.Write(message); err != nil {
+				return
+			}
+			if _, err := io.ReadFull(there, message); err != nil {
+				return
+			}
+		}
+	}()
+	want := 0
+	for i := range 5000 {
+		want += 1 + i%9
+	}
+	if got := drain(t, echoing{s}, woken, make([]byte, 4)); len(got) != want {
+		t.Errorf("read %d of %d bytes", len(got), want)
+	}
+}
+
+type armable interface {
+	TryRead([]byte) (int, error)
+	Arm() error
+}
+
+type echoing struct{ *Socket }
+
+func (e echoing) TryRead(b []byte) (int, error) {
+	n, err := e.Socket.TryRead(b)
+	if n > 0 && e.TryWrite(b[:n]) != n {
+		return n, io.ErrShortWrite
+	}
+	return n, err
+}
+
+func TestTryWriteNeverWaits(t *testing.T) {
+	here, there := pair(t)
+	s, _ := socket(t, poller(t), here)
+	portion := make([]byte, 1<<20)
+	var written int64
+	for n := -1; n != 0; written += int64(n) {
+		n = s.TryWrite(portion)
+	}
+	here.Close()
+	if n := s.TryWrite(portion); n != 0 {
+		t.Errorf("a closed socket took %d bytes", n)
+	}
+	if read, err := io.Copy(io.Discard, there); err != nil || read != written || read == 0 {
+		t.Errorf("read %d of %d bytes: %v", read, written, err)
+	}
+}
+
+func TestReleasedSocketIsReadAndArmedAgain(t *testing.T) {
+	here, there := pair(t)
+	s, woken := socket(t, poller(t), here)
+	buf := make([]byte, 10)
+	for range 3 {
+		write(t, there, "x")
+		if err := s.Arm(); err != nil {
+			t.Fatal(err)
+		}
+		wait(t, woken)
+		if n, err := s.TryRead(buf); string(buf[:n]) != "x" {
+			t.Fatalf("read %q, %v", buf[:n], err)
+		}
+		s.Release()
+		write(t, there, "y")
+		if n, err := here.Read(buf); string(buf[:n]) != "y" {
+			t.Fatalf("read %q, %v", buf[:n], err)
+		}
+	}
+}
