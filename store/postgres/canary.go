@@ -68,7 +68,8 @@ func (db *DB) watch(now time.Time) {
 	there, err := db.findReadings(db.ctx, c, l, now)
 	db.release(c, db.reads, err)
 	if err == nil {
-		db.nextWatch = now.Add(canaryPause(there, time.Since(began)))
+		took := time.Since(began)
+		db.nextWatch = now.Add(max(canaryPause(there, took), windowPause(took, db.cfg.BatchWindow)))
 	}
 }
 
@@ -79,6 +80,11 @@ func canaryPause(found bool, took time.Duration) time.Duration {
 		return max(pause, canaryEvery)
 	}
 	return pause
+}
+
+// windowPause keeps the searches of the first window cheap, however quick each is. The note lags by a window anyway.
+func windowPause(took, window time.Duration) time.Duration {
+	return min(took*canaryPauseFactor, window, canaryEvery)
 }
 
 // findReadings is compare for who can go on without: it fails only if the connection has.

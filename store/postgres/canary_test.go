@@ -124,3 +124,16 @@ func TestSlowSearchesForReadingsTakeLittleOfTheServersTime(t *testing.T) {
 		}
 	}
 }
+
+func TestQuickSearchesPauseOnlyWithABatchWindow(t *testing.T) {
+	for _, c := range []struct{ took, window, want time.Duration }{
+		{100 * time.Millisecond, 0, 0},
+		{100 * time.Millisecond, time.Second, time.Second},
+		{100 * time.Millisecond, time.Hour, 10 * time.Second},
+		{time.Second, time.Hour, canaryEvery},
+	} {
+		if got := windowPause(c.took, c.window); got != c.want {
+			t.Errorf("%+v: pause of %v", c, got)
+		}
+	}
+}
