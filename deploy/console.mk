@@ -11,5 +11,6 @@ lint-js: ## run ESLint on all JavaScript and type-check the console
 		$(wildcard $(shell git ls-files --cached --others --exclude-standard '*.js' '*.mjs' ':!*/third_party/*')) && \
 	$(JS_TOOLS)/node_modules/.bin/tsc --project $(JS_TOOLS)
 
-screenshots: test-deps ## run the console tests with axe (desktop and phone, dark and light); saves screenshots in bin/screenshots
-	CONSOLE_SCREENSHOTS=$(CURDIR)/bin/screenshots $(GO) test -count 1 -timeout 30m -v -run 'Console|RefusedRowsByCommand' ./e2e
+screenshots: test-deps ## run the console tests with axe (desktop and phone, dark and light); saves screenshots in bin/screenshots, and renews docs/images (ONLY=Pictures)
+	CONSOLE_SCREENSHOTS=$(CURDIR)/bin/screenshots $(GO) test -count 1 -timeout 30m -v -run '$(or $(ONLY),Console|RefusedRowsByCommand)' ./e2e
+	cp bin/screenshots/manual/*.png docs/images/

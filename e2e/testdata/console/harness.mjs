@@ -91,6 +91,11 @@ export async function look(page, name) {
 	await page.emulateMedia({colorScheme: dark ? 'dark' : 'light'});
 }
 
+/** Writes the visible part of a page to manual/NAME.png in CONSOLE_SCREENSHOTS. */
+export async function picture(page, name) {
+	await page.screenshot({path: join(screenshots, 'manual', `${name}.png`)});
+}
+
 /** Does what leads to another page, and waits for all of that one. */
 export async function go(page, act) {
 	await Promise.all([page.waitForEvent('load'), act()]);
