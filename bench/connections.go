@@ -81,7 +81,7 @@ func RunConnections(ctx context.Context, cfg ConnectionsConfig) (out *Connection
 	r := connectionsRun{cfg: &cfg, out: &Connections{Clients: cfg.Clients, Shards: cfg.Shards, TLS: cfg.TLS}}
 	var stop func() error
 	if cfg.TLS {
-		r.c, r.addrs, stop, err = cfg.secureCluster(ctx, unlimited)
+		r.c, r.addrs, stop, err = cfg.SecureCluster(ctx, unlimited)
 	} else if r.c, stop, err = cfg.Cluster(ctx, unlimited); err == nil {
 		r.addrs = addrs(r.c)
 	}

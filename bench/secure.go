@@ -20,9 +20,9 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// secureCluster is cluster, and each node has a TLS listener, too, at the addresses that are returned in the order of the
-// nodes.
-func (s *Setup) secureCluster(ctx context.Context, environ ...string) (c *devcluster.Cluster, addrs []string, stop func() error, err error) {
+// SecureCluster starts a cluster whose nodes also have a TLS listener with a self-signed certificate. It returns these addresses
+// in the order of the nodes.
+func (s *Setup) SecureCluster(ctx context.Context, environ ...string) (c *devcluster.Cluster, addrs []string, stop func() error, err error) {
 	dir, err := os.MkdirTemp("", "sluice-bench-tls-")
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("create certificate directory: %w", err)

@@ -76,7 +76,7 @@ func RunStorm(ctx context.Context, cfg StormConfig) (out *Storm, err error) {
 	var at []string // of the clients
 	secure := cfg.TLS == "whole" || cfg.TLS == "resumed"
 	if secure {
-		c, at, stop, err = cfg.secureCluster(ctx)
+		c, at, stop, err = cfg.SecureCluster(ctx)
 	} else if c, stop, err = cfg.Cluster(ctx); err == nil {
 		at = addrs(c)
 	}

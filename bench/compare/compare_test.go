@@ -94,8 +94,9 @@ func TestEveryProblemIsNamedBeforeAnythingStarts(t *testing.T) {
 	cfg.Mosquitto, cfg.NATSServer = filepath.Join(t.TempDir(), "none"), "no-nats-server"
 	cfg.Username = map[string]string{"c": "ada"}
 	cfg.ZoneRTT = time.Millisecond
+	cfg.TLS = true
 	_, err := cfg.plan()
-	for _, want := range []string{"--zone-rtt cannot", "apt-get install mosquitto",
+	for _, want := range []string{"--zone-rtt cannot", "--tls needs", "apt-get install mosquitto",
 		"go install github.com/nats-io", `duplicate system name "a"`, "--target b=nowhere", "--loads 500,7", `--username refers to "c"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)

@@ -23,6 +23,7 @@ type Config struct {
 	Rounds   int           `default:"3" help:"Number of runs per system; results are medians."`
 	Rival    string        `placeholder:"NAME" help:"Baseline system for ratios; default: nats, or the last system."`
 	ZoneRTT  time.Duration `name:"zone-rtt" default:"0s" help:"Round-trip time that relays add between the nodes of Sluice and of nats-server, such as 1ms."`
+	TLS      bool          `help:"Connect the clients over TLS; only with --systems sluice."`
 	bench.Setup
 	Profiles string `type:"existingdir" placeholder:"DIR" help:"Write a CPU profile of each Sluice node under each load; adds slight overhead."`
 
@@ -52,7 +53,7 @@ func (c *Config) plan() (p plan, err error) {
 		errs = append(errs, fmt.Errorf("%d rounds of %v, %d shards: use 1 to 100, 1s to 10m, and 1 to 256", c.Rounds, c.Duration, c.Shards))
 	}
 	p.loads, err = loadsNamed(c.Loads)
-	errs = append(errs, err, c.strayNames(), c.checkZoneRTT())
+	errs = append(errs, err, c.strayNames(), c.checkZoneRTT(), c.checkTLS(p.loads))
 	var names []string
 	add := func(s *system, err error) {
 		switch {
@@ -89,6 +90,15 @@ func (c *Config) plan() (p plan, err error) {
 	}
 	p.rival, err = rivalAmong(names, c.Rival)
 	return p, err
+}
+
+func (c *Config) checkTLS(loads []load) error {
+	others := len(c.Targets) > 0 || slices.ContainsFunc(c.Systems, func(name string) bool { return name != "sluice" })
+	subscribers := slices.ContainsFunc(loads, func(l load) bool { return l.pattern != nil })
+	if c.TLS && (others || subscribers || c.ZoneRTT > 0) {
+		return errors.New("--tls needs --systems sluice, without --target, --zone-rtt or loads with subscribers")
+	}
+	return nil
 }
 
 func rivalAmong(names []string, wanted string) (string, error) {

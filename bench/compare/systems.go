@@ -3,6 +3,7 @@ package compare
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -67,19 +68,32 @@ func (c *Config) sluice(spec string) (*system, error) {
 			promise: "every message is acknowledged, and stored exactly once"},
 		start: acrossZones(c.ZoneRTT, func(ctx context.Context, dir string, z *zones) (*server, error) {
 			setup.Dir = dir
-			cluster, stop, err := setup.ClusterWith(ctx, devcluster.Options{Advertise: z.advertise})
-			if err != nil {
-				return nil, err
-			}
-			s := &server{cluster: cluster, stop: stop, check: func(ctx context.Context, t *turn) report.Checks {
-				return report.Checks{t.tally.Ledger(ctx, cluster), bench.ReadBack(ctx, cluster, t.results)}
-			}}
-			for _, n := range cluster.Nodes() {
-				s.addrs, s.pids = append(s.addrs, n.MQTT), append(s.pids, n.PID)
-			}
-			return s, nil
+			return c.startSluice(ctx, &setup, z)
 		}),
 	}, nil
+}
+
+func (c *Config) startSluice(ctx context.Context, setup *bench.Setup, z *zones) (s *server, err error) {
+	s = new(server)
+	if c.TLS {
+		s.login.TLS = &tls.Config{InsecureSkipVerify: true} // the certificate is self-signed, and the nodes are on loopback
+		s.cluster, s.addrs, s.stop, err = setup.SecureCluster(ctx)
+	} else {
+		s.cluster, s.stop, err = setup.ClusterWith(ctx, devcluster.Options{Advertise: z.advertise})
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range s.cluster.Nodes() {
+		s.pids = append(s.pids, n.PID)
+		if !c.TLS {
+			s.addrs = append(s.addrs, n.MQTT)
+		}
+	}
+	s.check = func(ctx context.Context, t *turn) report.Checks {
+		return report.Checks{t.tally.Ledger(ctx, s.cluster), bench.ReadBack(ctx, s.cluster, t.results)}
+	}
+	return s, nil
 }
 
 const (

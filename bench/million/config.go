@@ -14,7 +14,7 @@ type Config struct {
 	Devices          int           `json:"devices" default:"1000000" help:"Number of devices, each with four sensors."`
 	Interval         time.Duration `json:"interval_ns" default:"10s" help:"Interval between a device's messages."`
 	Fit              bool          `json:"fit,omitempty" help:"Lengthen --interval to a rate that this machine sustains, as measured by a short run with a smaller fleet."`
-	Duration         time.Duration `json:"duration_ns" default:"10m" help:"Duration of the steady phase, which starts once every device has published."`
+	Duration         time.Duration `json:"duration_ns" default:"10m" help:"Duration of the steady phase, which starts once every device has published and the backlog is gone."`
 	WarmUp           int           `json:"warm_up,omitempty" help:"Further messages that each device sends before the steady phase; detectors need 200."`
 	Direct           int           `json:"direct" default:"-1" help:"Number of directly connected devices; -1 means one in 200, up to 5000."`
 	GatewayDevices   int           `json:"gateway_devices" default:"1000" help:"Devices per gateway."`

@@ -226,6 +226,18 @@ func (r *run) scenario(ctx context.Context, res *Result) (err error) {
 	return errors.Join(err, failed)
 }
 
+// awaitRegistration waits for the backlog that the first messages have caused, because a new device costs more than a message.
+// A database gets three times as long as those messages took. After that, its backlog counts in the steady phase.
+func (r *run) awaitRegistration(ctx context.Context) error {
+	first := r.fleet.count()
+	return r.await(ctx, "wait for the backlog behind the first messages", func() bool {
+		now := r.fleet.count()
+		backlog := r.backlog.Load()
+		stored := backlog >= 0 && float64(backlog) <= r.cfg.shape().rate()*(r.cfg.BatchWindow+2*time.Second).Seconds()
+		return now.acked >= first.due && (r.db == nil || stored || now.at-first.at >= min(3*first.at, r.cfg.Patience/2))
+	})
+}
+
 // steady waits until every device is known and warmed up, and measures for d.
 func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 	for round := range int64(1 + r.cfg.WarmUp) {
@@ -233,8 +245,7 @@ func (r *run) steady(ctx context.Context, d time.Duration) (*Steady, error) {
 			return nil, err
 		}
 	}
-	due := r.fleet.count().due // registering a device costs more than a message, so later ones have queued
-	if err := r.await(ctx, "wait for the backlog behind the first messages", func() bool { return r.fleet.count().acked >= due }); err != nil {
+	if err := r.awaitRegistration(ctx); err != nil {
 		return nil, err
 	}
 	if err := sleep(ctx, time.Until(r.fleet.start.Add(r.cfg.BatchWindow))); err != nil {
