@@ -34,6 +34,7 @@ type Work struct {
 	began, resumed time.Time
 	within         time.Duration
 	paused         time.Duration // during congestion, in total
+	slices         int           // that have ended
 	slice          time.Duration // if not 0, it does not grow
 	pacer          *pacer        // of a query
 }

@@ -13,6 +13,8 @@ const (
 	congestionLook  = 10 * time.Millisecond
 	// A piece of work pauses for half of its time in total, and at least for pauseMin. Pauses do not add to its age.
 	pauseMin = 3 * time.Second
+	// Work never pauses in its first freeSlices. Small flushes cause no congestion, and a resize waits for them.
+	freeSlices = 64
 )
 
 // congestedAt is the time of the latest report, or nil. It is global because the cores are.
@@ -34,6 +36,10 @@ func isCongested() bool {
 
 // awaitCalm sleeps while the node is congested, unless the work has paused for too long.
 func (w *Work) awaitCalm() {
+	w.slices++
+	if w.slices <= freeSlices {
+		return
+	}
 	for w.paused < max(pauseMin, w.within/2) && isCongested() {
 		began := time.Now()
 		time.Sleep(congestionLook)

@@ -22,23 +22,34 @@ func pauseOf(w *Work) time.Duration {
 	return time.Since(began)
 }
 
+// large returns work that has used up its free slices.
+func large(t *testing.T, w *Work) *Work {
+	for range freeSlices {
+		if got := pauseOf(w); got != rest {
+			t.Fatalf("small work paused for %v", got)
+		}
+	}
+	return w
+}
+
 func TestCongestionPausesWorkForALimitedTime(t *testing.T) {
 	defer ReportCongestion(false)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		go congest(ctx)
-		w := New()
+		w := large(t, New())
 		if got := pauseOf(w); got != rest+soon/2 {
 			t.Errorf("the first pause took %v", got)
 		}
 		if got := share(w); got < 0.15 || got > 0.21 {
 			t.Errorf("afterwards, the work takes %.2f of a core, want the fifth of new work", got)
 		}
-		if got := pauseOf(Steady()); got != rest {
+		if got := pauseOf(large(t, Steady())); got != rest {
 			t.Errorf("work that must keep up paused for %v", got)
 		}
+		w = large(t, New())
 		cancel()
-		if got := pauseOf(New()); got > rest+congestionLasts+congestionLook {
+		if got := pauseOf(w); got > rest+congestionLasts+congestionLook {
 			t.Errorf("work paused for %v after the last report", got)
 		}
 	})
