@@ -120,6 +120,16 @@ func (f *fleet) acked() (n int) {
 	return n
 }
 
+// allServed reports whether every client has had an acknowledgement.
+func (f *fleet) allServed() bool {
+	for _, c := range f.clients {
+		if c.Acked() == 0 {
+			return false
+		}
+	}
+	return true
+}
+
 func (f *fleet) histories() []bench.History {
 	var out []bench.History
 	for _, c := range f.clients {

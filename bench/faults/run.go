@@ -216,6 +216,9 @@ func (r *Run) start(ctx context.Context) error {
 
 // drive lets the load run, the fault strike and the cluster recover.
 func (r *Run) drive(ctx context.Context, res *Result) {
+	for end := r.patience(readyMax); !r.fleet.allServed() && time.Now().Before(end) && ctx.Err() == nil; {
+		retry.Wait(ctx, meterSlot) // the judge reports a client that is never served
+	}
 	retry.Wait(ctx, warmUp+baselineSpan)
 	baseline := func() float64 {
 		now := time.Now()
