@@ -83,17 +83,27 @@ func publish(t *testing.T, c *devcluster.Cluster) (fleet []*bench.Survivor, stop
 // publishEvery is publish at another pace: each client pauses before every burst of messages.
 func publishEvery(t *testing.T, c *devcluster.Cluster, pause time.Duration, burst int) (fleet []*bench.Survivor, stop func()) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
 	if testenv.Race {
 		pause *= 3 // instrumented nodes cannot keep up otherwise
 	}
+	return publishPaced(t, c, func(s *bench.Survivor) {
+		s.Pause = pause
+		s.Burst = burst
+	})
+}
+
+// publishPaced is publish with a function that sets the pace of each client.
+func publishPaced(t *testing.T, c *devcluster.Cluster, pace func(*bench.Survivor)) (fleet []*bench.Survivor, stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
 	addrs := mqttAddrs(c)
 	var wg sync.WaitGroup
 	for i := range fleetSize(t, c) {
 		s := &bench.Survivor{
 			Addrs:  append(append([]string(nil), addrs[i%len(addrs):]...), addrs[:i%len(addrs)]...),
-			Device: survivorID(i), Window: 32, Pause: pause, Burst: burst,
+			Device: survivorID(i), Window: 32,
 		}
+		pace(s)
 		fleet = append(fleet, s)
 		wg.Go(func() { s.Run(ctx, settleMax) })
 	}

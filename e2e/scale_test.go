@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -25,7 +26,8 @@ func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
 		}
 		return sum
 	}
-	fleet, stop := publish(t, c)
+	// A client that fills its window bypasses the rounds, and its blocks merge only by chance. This pace leaves room for a slow machine.
+	fleet, stop := publishPaced(t, c, func(s *bench.Survivor) { s.Interval = 25 * time.Millisecond })
 	for _, n := range c.Nodes() {
 		testenv.Eventually(t, n.ID+" has a snapshot", func() bool { return len(snapshotsOf(t, n)) > 0 })
 	}
