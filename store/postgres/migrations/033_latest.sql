@@ -22,8 +22,9 @@ comment on table sluice_series_scan is 'Sluice: sluice_series may lack readings 
 insert into sluice_series_scan default values on conflict do nothing;
 
 -- Nodes use these views, so that a role that may write readings needs no further grant.
+-- The subquery checks the privilege once for a statement. A check for each row would add half to the cost of a new series.
 create or replace view sluice_listed_series with (security_barrier) as
-    select * from sluice_series where has_table_privilege('{{ .schema }}.telemetry', 'insert') with check option;
+    select * from sluice_series where (select has_table_privilege('{{ .schema }}.telemetry', 'insert')) with check option;
 create or replace view sluice_listed_scan as
     select * from sluice_series_scan where has_table_privilege('{{ .schema }}.telemetry', 'insert') with check option;
 grant select, insert, update, delete on sluice_listed_series to public;
