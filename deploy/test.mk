@@ -1,6 +1,7 @@
 # The test suites: CONTRIBUTING.md.
 
-.PHONY: check test test-all test-extended test-deps test-unit test-e2e test-e2e-main test-e2e-extended test-simulated test-deferred
+.PHONY: check test test-all test-extended test-deps test-unit test-packages test-serial
+.PHONY: test-e2e test-e2e-main test-e2e-extended test-simulated test-deferred
 .PHONY: test-race test-race-all test-stress test-database test-jobs test-timescale test-timescale-wasm test-model test-deploy
 
 # Property tests are reproducible. RAPID_SEED=0 draws a new seed for each test.
@@ -22,8 +23,10 @@ E2E := ./e2e ./bench/faults ./bench/model ./bench/internal/releasecheck
 E2E_MAIN      = ^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$
 E2E_SIMULATED = ^($(shell awk -f deploy/test/simulated.awk e2e/*_test.go | paste -sd '|'))$$
 # The slowest packages start first, so that none of them runs alone at the end.
-SLOW := ./store/postgres ./shard ./bench/sim ./wal ./internal/simcluster ./node ./anomaly ./broker ./cluster/mux
-UNIT  = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW)))
+SLOW := ./store/postgres ./node ./anomaly ./broker ./cluster/mux
+# These packages spend their time in simulations and property tests. A second thread only adds wake-ups and idle marking there.
+SERIAL := ./shard ./internal/simcluster ./wal ./shard/machine ./bench/sim ./internal/control/tiering ./internal/simcluster/ageing
+UNIT    = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW) $(SERIAL)))
 RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testing/testbin
 RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/services/sites
 RACE += $(addprefix ./store/,parquet archive postgres) ./api $(addprefix ./api/,backend client console)
@@ -36,7 +39,7 @@ submake = $(MAKE) --no-print-directory -j $(JOBS) -k
 stage = printf '\n=== %s %s\n' "$$(date +%T)" '$(1)'
 
 check: vet ## gofmt, vet and the short tests; needs only Go
-	@$(GO) test $(TEST_FLAGS) -short -p 4 $(UNIT)
+	@$(GO) test $(TEST_FLAGS) -short -p 4 $(SERIAL) $(UNIT)
 
 test test-extended: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
@@ -44,7 +47,7 @@ test: ## the package tests, the features on simulated clusters, and the main tes
 	@rm -rf $(TEST_LOGS) && mkdir -p $(TEST_LOGS)
 	@deploy/test-deps.sh main
 	@status=0; export TEST_DEFERRED='$(DEFERRED)'; \
-	$(call stage,Package tests and end-to-end tests); $(submake) test-unit test-e2e-main test-simulated || status=$$?; \
+	$(call stage,Package tests and end-to-end tests); $(submake) test-packages test-e2e-main test-simulated test-serial || status=$$?; \
 	deploy/test/summary.sh $(TEST_LOGS) && exit $$status
 
 test-all: test ## make test, then linters, the race detector, deployment, browsers and third-party clients (JOBS=2 steps at a time)
@@ -62,8 +65,13 @@ test-extended:
 test-deps: ## install the tools of all tests (Debian packages, npm packages, pandas)
 	@deploy/test-deps.sh
 
-test-unit: ## all package tests, including the long ones
+test-unit: test-packages test-serial ## all package tests, including the long ones
+
+test-packages:
 	@$(go_test) -p 4 -timeout 30m $(UNIT)
+
+test-serial:
+	@export GOGC=400; $(go_test) -p 3 -cpu 1 -timeout 30m $(SERIAL)
 
 test-deferred:
 	@test -s '$(DEFERRED)' || { echo "no deferred tests are listed: run make test first" >&2; exit 2; }
