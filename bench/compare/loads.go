@@ -43,6 +43,8 @@ var loads = append([]load{
 	{name: "500", title: "500/s", rate: 500, window: fullWindow},
 	{name: "2000", title: "2,000/s", rate: 2000, window: fullWindow},
 	{name: "10000", title: "10,000/s", rate: 10_000, window: fullWindow},
+	{name: "20000", title: "20,000/s", rate: 20_000, window: fullWindow},
+	{name: "40000", title: "40,000/s", rate: 40_000, window: fullWindow},
 	{name: "50x16", title: "50 x 16 in flight", window: 16},
 	{name: "3000x1", title: "3,000 x 1 in flight", window: 1, connections: 3000},
 	{name: "4000", title: "4,000 in flight", window: fullWindow},

@@ -49,6 +49,7 @@ func (res *Result) Report() *report.Report {
 			r.Add(&p.bars)
 		}
 	}
+	res.latencyByRate(r)
 	res.timelines(r)
 	res.table(r)
 	res.ratios(r)
@@ -134,6 +135,31 @@ func (res *Result) headlines(r *report.Report) {
 			say(memory, " MiB", "of memory used by "+s.Name+" after full load")
 		}
 	})
+}
+
+// latencyByRate plots the loads that have a fixed rate. It uses the acknowledged rate, so a line ends at the capacity of its system.
+func (res *Result) latencyByRate(r *report.Report) {
+	plot := &report.Lines{Title: "Latency by rate", X: "acknowledged messages per second", Y: "acknowledgement latency, ms", Log: true}
+	for _, s := range res.Systems {
+		median := report.Series{Name: s.Name + ", p50"}
+		tail := report.Series{Name: s.Name + ", p99"}
+		for _, l := range loads {
+			m := s.Loads[l.name]
+			if m == nil || !l.steady() || l.afterFull {
+				continue
+			}
+			median.X = append(median.X, m.Rate)
+			median.Y = append(median.Y, m.P50)
+			tail.X = append(tail.X, m.Rate)
+			tail.Y = append(tail.Y, m.P99)
+		}
+		if len(median.X) > 1 {
+			plot.Series = append(plot.Series, median, tail)
+		}
+	}
+	if len(plot.Series) > 0 {
+		r.Add(plot)
+	}
 }
 
 // timelines show the last round of the loads where pauses matter most.
