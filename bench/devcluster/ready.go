@@ -55,11 +55,7 @@ func (c *Cluster) initialise(ctx context.Context) error {
 		case err == nil && (st.ClusterID != "" || c.opt.Standby && c.allAlive(st.Nodes)):
 			return nil
 		case err == nil && c.allAlive(st.Nodes):
-			_, err := cl.Init(ctx, api.InitRequest{Shards: c.opt.Shards, Replicas: c.opt.Replicas})
-			if err != nil && !errors.Is(err, api.ErrConflict) { // a conflict: it exists, a node has just told it
-				return fmt.Errorf("initialise cluster: %w", err)
-			}
-			return nil
+			return c.create(ctx)
 		}
 		if dead := c.firstDead(); dead != nil {
 			return fmt.Errorf("%s failed to start: %s", dead.ID, dead.lastWords())
@@ -70,6 +66,20 @@ func (c *Cluster) initialise(ctx context.Context) error {
 		case <-time.After(poll):
 		}
 	}
+}
+
+// create reads the node's token again. If anonymous viewers are allowed, a client from before the token existed also gets the status.
+func (c *Cluster) create(ctx context.Context) error {
+	cl, err := c.nodes[0].Client()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	_, err = cl.Init(ctx, api.InitRequest{Shards: c.opt.Shards, Replicas: c.opt.Replicas})
+	if err != nil && !errors.Is(err, api.ErrConflict) { // a conflict: it exists, a node has just told it
+		return fmt.Errorf("initialise cluster: %w", err)
+	}
+	return nil
 }
 
 func (c *Cluster) allAlive(nodes []api.Node) bool {
