@@ -25,6 +25,9 @@ const (
 // conversionRelease is version 1.0. Later releases write no chunks that need a conversion.
 const conversionRelease = "6e5ed1a"
 
+// conversionTimescale must be installed, beside any later version. The jobs of version 1.0 fail on TimescaleDB 2.29.
+const conversionTimescale = "2.28.3"
+
 // conversionTables are the tables that version 1.0 compresses without segments.
 var conversionTables = []string{"telemetry", "telemetry_marked", "device_changes"}
 
@@ -118,7 +121,7 @@ func conversionDatabase(t *testing.T) string {
 	}
 	t.Cleanup(func() { _ = server.Close() })
 	url := server.Database(t)
-	server.Exec(t, url, "create extension timescaledb")
+	server.Exec(t, url, "create extension timescaledb version '"+conversionTimescale+"'")
 	return url
 }
 
