@@ -86,6 +86,33 @@ func TestDiskIsSlowByTwoSyncsInARowOrOneThatHangs(t *testing.T) {
 	}
 }
 
+func TestSaturatedCPUExcusesOnlyBriefStalls(t *testing.T) {
+	l := &Log{latency: newLatency()}
+	var now, last time.Duration
+	slowAfter := func(took time.Duration) bool {
+		now += took
+		l.latency.judge(now, last, took)
+		l.latency.extendRun(took)
+		last = took
+		return now < time.Duration(l.latency.until.Load())
+	}
+	l.SetCPUSaturated(true)
+	if slowAfter(time.Second) || slowAfter(time.Second) {
+		t.Fatal("a stall of two seconds counts although the CPU is saturated")
+	}
+	if !slowAfter(time.Second) {
+		t.Fatal("a stall of three seconds does not count")
+	}
+	now += 2 * slowHold
+	if slowAfter(time.Millisecond) {
+		t.Fatal("the disk is still slow after it has recovered")
+	}
+	l.SetCPUSaturated(false)
+	if !slowAfter(time.Second) {
+		t.Fatal("a brief stall does not count although the CPU is idle again")
+	}
+}
+
 // TestSlowDiskIsKnownWhileItsSyncIsUnderWay: whoever gives way to it need not wait
 // for the sync.
 func TestSlowDiskIsKnownWhileItsSyncIsUnderWay(t *testing.T) {
