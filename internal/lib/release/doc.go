@@ -2,4 +2,4 @@
 package release
 
 // Version is read by the Makefile. internal/testing/compat checks that the chart, the Python client and the changelog agree.
-const Version = "1.2.0"
+const Version = "1.3.0"
