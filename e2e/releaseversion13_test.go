@@ -13,6 +13,16 @@ const version13Settings = `
 {kind: view, name: vats, spec: {columns: [{sensor: brine}, {attribute: site}]}}
 ---
 {kind: rule, name: briny, spec: {condition: brine > 50}}
+---
+{kind: sensor, name: rssi, spec: {sensor: rssi, from_metadata: true}}
+---
+{kind: rate-limit, name: chatty, spec: {client: chatty, messages_per_second: 2}}
+---
+{kind: block, name: stray, spec: {client: stray, until: "2099-01-01T00:00:00Z", reason: misconfigured}}
+---
+{kind: cleanup, spec: {waiting_executions: 30d, expired_tokens: 30d}}
+---
+{kind: dashboard, name: cellar, spec: {panels: [{title: Vats, sensors: [brine, rssi], width: full, thresholds: {warning_above: 50}, right_axis: [rssi]}]}}
 `
 
 // makeVersion13 leaves the settings of level 22, the anomaly of a fault, and a muted rule.
@@ -21,7 +31,7 @@ func makeVersion13(t *testing.T, n *devcluster.Node) {
 	o := operatorAt{t: t, node: n}
 	o.run(0, "", "anomalies end-after 30d")
 	o.run(0, "", "anomalies range brine --min=0 --max=100")
-	o.run(0, version13Settings, "apply --owner cellar -f -")
+	o.run(0, version13Settings, "apply --owner cellar --confirm -f -")
 	var alert v1.Alert
 	testenv.Eventually(t, "the rule alerts", func() bool {
 		post(t, n, `{"device_id":"vat","sensors":{"brine":999}}`)
@@ -40,7 +50,8 @@ func wantVersion13(t *testing.T, n *devcluster.Node) {
 
 	const anomalies = "alert list --open --sensor brine --kind detector --json"
 	before := o.run(0, "", anomalies, "vat")
-	post(t, n, `{"device_id":"vat","sensors":{"brine":999}}`)
+	post(t, n, `{"device_id":"vat","sensors":{"brine":999},"metadata":{"rssi":-71}}`)
+	eventuallyPrints(t, n, "query vat --sensor rssi", "-71")
 	if after := o.run(0, "", anomalies); after != before {
 		t.Errorf("the same fault has changed the anomaly from %s to %s", before, after)
 	}
