@@ -84,11 +84,8 @@ func killUnderCommands(ctx context.Context, r *Run) error {
 	}
 	leave()
 	devices.Wait()
-	for _, x := range all { // a clean start ends its session: C12 wants no subscription left
-		l, _, err := dialLink(ctx, brokers[0], x.id, true)
-		if errs = append(errs, err); err == nil {
-			l.close()
-		}
+	for _, x := range all {
+		errs = append(errs, endSession(ctx, brokers[0], x.id))
 	}
 	r.note = fmt.Sprintf("%d commands carried out once and in order, %d of them in doubt and sent again; %d taken back", done, again, canceled)
 	return errors.Join(errs...)

@@ -230,10 +230,7 @@ func killUnderJobs(ctx context.Context, r *Run) error {
 	leave()
 	working.Wait()
 	for _, w := range workers {
-		l, _, err := dialLink(ctx, addrs[0], w.id, true) // its subscription goes with its session, see C12
-		if errs = append(errs, err, w.judge(made)); err == nil {
-			l.close()
-		}
+		errs = append(errs, endSession(ctx, addrs[0], w.id), w.judge(made))
 	}
 	r.note = fmt.Sprintf("%d jobs on %d devices once each and in order, a stage held at %d of %d", made, jobDevices, stagedHold, stagedOf)
 	return errors.Join(errs...)

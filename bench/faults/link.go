@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
 // link is a connection of an MQTT 3.1.1 client that says and reads one packet at a
@@ -37,6 +39,22 @@ func dialLink(ctx context.Context, addr, client string, clean bool) (l *link, pr
 		return nil, false, errors.Join(err, nc.Close())
 	}
 	return &link{nc: nc, r: bufio.NewReader(nc)}, ack.SessionPresent, nil
+}
+
+// endSession removes the session of a client, whose subscriptions C12 would take for a leak.
+func endSession(ctx context.Context, addr, client string) error {
+	ctx, cancel := context.WithTimeout(ctx, routeSettle)
+	defer cancel()
+	for {
+		l, _, err := dialLink(ctx, addr, client, true)
+		if err == nil {
+			l.close()
+			return nil
+		}
+		if !retry.Wait(ctx, routePause) {
+			return fmt.Errorf("end the session of %s: %w", client, err)
+		}
+	}
 }
 
 func (l *link) close() { _ = l.nc.Close() } // whatever was on its way comes again, or is lost as it may be

@@ -122,9 +122,7 @@ func (r *Run) shadowRound(ctx context.Context, addrs []string, round int) (updat
 	views.Wait()
 	for _, t := range things {
 		for _, v := range t.views {
-			if l, _, err := dialLink(ctx, addrs[0], v.client, true); err == nil { // else C12 finds the subscriptions of its session
-				l.close()
-			}
+			err = errors.Join(err, endSession(ctx, addrs[0], v.client))
 		}
 	}
 	return updates, err
