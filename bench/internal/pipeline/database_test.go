@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ type database struct {
 func startDatabase(t *testing.T, programs string) *database {
 	server, err := pgtest.New(pgtest.Options{Programs: programs, Durable: true, Settings: []string{
 		"shared_preload_libraries = timescaledb", "timescaledb.telemetry_level = off", "max_worker_processes = 32",
-		"shared_buffers = 2GB", "max_wal_size = 4GB",
+		"shared_buffers = 2GB", "max_wal_size = 4GB", "wal_keep_size = 4GB",
 	}})
 	must(t, err)
 	t.Cleanup(func() { must(t, server.Close()) })
@@ -31,6 +32,7 @@ func startDatabase(t *testing.T, programs string) *database {
 	db.conn, err = pgx.Connect(t.Context(), db.url)
 	must(t, err)
 	db.exec("create extension timescaledb")
+	db.exec("create extension pg_walinspect")
 	db.exec("set max_parallel_workers_per_gather = 0") // so that one process does all the work of a query
 	return db
 }
@@ -74,6 +76,16 @@ func (db *database) totals() cost {
 	wal := db.number("select pg_current_wal_lsn() - '0/0'")
 	disk := db.number("select pg_database_size(current_database())")
 	return cost{float64(usage.ServerCPU(db.conn)/time.Microsecond) - db.checking, wal, disk}
+}
+
+// indexTotals returns the part of the totals that B-tree indexes have caused. Their WAL counts from a position, and their CPU time is unknown.
+func (db *database) indexTotals(from float64) cost {
+	const walOfIndexes = `select combined_size from pg_get_wal_stats(pg_lsn '0/0' + %.0f, pg_current_wal_flush_lsn())
+		where "resource_manager/record_type" = 'Btree'`
+	return cost{
+		wal:  db.number(fmt.Sprintf(walOfIndexes, from)),
+		disk: db.number("select sum(pg_relation_size(indexrelid)) from pg_stat_user_indexes"),
+	}
 }
 
 func (c cost) perMessage(since cost, messages float64) cost {

@@ -47,6 +47,7 @@ type result struct {
 	p99                             time.Duration
 	pipelineCPU                     float64
 	written, compressed, aggregated cost
+	indexes                         cost // a part of written
 	deviceDay, fleetHour            float64
 	faults                          string
 }
@@ -100,6 +101,7 @@ func (p *pipeline) measure(t *testing.T, db *database, f *fleet) (r result) {
 	r.p99 = latencies[len(latencies)*99/100]
 	r.pipelineCPU = (cpuOf(t, p.pids...) - cpu) / messages
 	r.written = db.totals().perMessage(start, messages)
+	r.indexes = db.indexTotals(start.wal).perMessage(cost{}, messages)
 	db.exec(p.compress)
 	db.exec(compressAll)
 	r.compressed = db.totals().perMessage(start, messages)
@@ -160,6 +162,7 @@ func report(results []result) error {
 			_, _ = fmt.Fprintf(w, "%s\t%s\t%.1f\t%.2f\t%.0f\t%.2f\t%.0f\t%.2f\n", r.name, state, c.cpu, c.cpu/base.cpu, c.wal, c.wal/base.wal, c.disk, c.disk/base.disk)
 		}
 		row("written", r.written, results[0].written)
+		_, _ = fmt.Fprintf(w, "%s\tof that, indexes\t\t\t%.0f\t\t%.0f\t\n", r.name, r.indexes.wal, r.indexes.disk)
 		row("compressed", r.compressed, results[0].compressed)
 		row("with telemetry_1h", r.aggregated, results[0].compressed)
 	}
