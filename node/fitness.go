@@ -42,7 +42,7 @@ type monitoredNode struct {
 	saturation headroom.Saturation
 }
 
-// Conditions implements fitness.Node. It also passes its sample of the CPU to the log.
+// Conditions implements fitness.Node. It also tells the log about a general overload.
 func (n *monitoredNode) Conditions() fitness.Conditions {
 	st := n.meta.State()
 	c := fitness.Conditions{
@@ -55,7 +55,7 @@ func (n *monitoredNode) Conditions() fitness.Conditions {
 	if n.sys.listen == nil {
 		// Simulated nodes share a process, and their time is virtual.
 		c.Saturated = n.saturation.Recent(time.Now(), capacity.ReadCPU)
-		n.log.SetCPUSaturated(c.Saturated)
+		n.log.SetOverloaded(n.fitness.Overloaded())
 	}
 	_, spaces := n.otherSpaces()
 	spaces[n.identity.Node()] = n.admission.Space()

@@ -19,7 +19,7 @@ const (
 	slowHold = 5 * time.Second
 	// A node that is short of CPU, or shares its disk, has brief stalls all the time, and usually so have its peers.
 	// Moving leaders at each would deepen the overload. After unsteadyStalls, each within unsteadyFor of the previous
-	// one, syncs must therefore be slow for lastingStall without a break. The same holds while the CPU is saturated.
+	// one, syncs must therefore be slow for lastingStall without a break. The same holds during a general overload.
 	unsteadyStalls = 2
 	unsteadyFor    = 2 * time.Minute
 	lastingStall   = 3 * time.Second
@@ -33,7 +33,7 @@ type latency struct {
 	last  atomic.Int64 // how long the one before it took
 	until atomic.Int64 // slow until then
 
-	saturated atomic.Bool // see Log.SetCPUSaturated
+	overloaded atomic.Bool // see Log.SetOverloaded
 
 	mu      sync.Mutex
 	stalled time.Duration // the latest time at which syncs were slow
@@ -83,7 +83,7 @@ func (l *latency) judge(now, last, took time.Duration) {
 			l.stalls = 0
 		}
 		l.stalled = now
-		steady := l.stalls < unsteadyStalls && !l.saturated.Load()
+		steady := l.stalls < unsteadyStalls && !l.overloaded.Load()
 		if !slow && (steady || l.run+took >= lastingStall) {
 			l.stalls++
 			slow = true
@@ -108,9 +108,9 @@ func (l *Log) SyncLatency() time.Duration {
 	return max(time.Duration(l.latency.last.Load()), l.latency.underWay(l.latency.now()))
 }
 
-// SetCPUSaturated tells the log whether its process is short of CPU time. The duration of a sync then includes the wait for a
-// processor, so [Log.Slow] requires a stall of three seconds.
-func (l *Log) SetCPUSaturated(saturated bool) { l.latency.saturated.Store(saturated) }
+// SetOverloaded tells the log whether syncs are expected to be late for other reasons than its disk. [Log.Slow] then
+// requires a stall of three seconds.
+func (l *Log) SetOverloaded(overloaded bool) { l.latency.overloaded.Store(overloaded) }
 
 // Slow reports whether the disk of the log is slow: two syncs in a row, the one
 // under way included, took more than 100 ms, or one has for 400 ms. It is not any

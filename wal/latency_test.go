@@ -86,7 +86,7 @@ func TestDiskIsSlowByTwoSyncsInARowOrOneThatHangs(t *testing.T) {
 	}
 }
 
-func TestSaturatedCPUExcusesOnlyBriefStalls(t *testing.T) {
+func TestOverloadExcusesOnlyBriefStalls(t *testing.T) {
 	l := &Log{latency: newLatency()}
 	var now, last time.Duration
 	slowAfter := func(took time.Duration) bool {
@@ -96,9 +96,9 @@ func TestSaturatedCPUExcusesOnlyBriefStalls(t *testing.T) {
 		last = took
 		return now < time.Duration(l.latency.until.Load())
 	}
-	l.SetCPUSaturated(true)
+	l.SetOverloaded(true)
 	if slowAfter(time.Second) || slowAfter(time.Second) {
-		t.Fatal("a stall of two seconds counts although the CPU is saturated")
+		t.Fatal("a stall of two seconds counts during an overload")
 	}
 	if !slowAfter(time.Second) {
 		t.Fatal("a stall of three seconds does not count")
@@ -107,9 +107,9 @@ func TestSaturatedCPUExcusesOnlyBriefStalls(t *testing.T) {
 	if slowAfter(time.Millisecond) {
 		t.Fatal("the disk is still slow after it has recovered")
 	}
-	l.SetCPUSaturated(false)
+	l.SetOverloaded(false)
 	if !slowAfter(time.Second) {
-		t.Fatal("a brief stall does not count although the CPU is idle again")
+		t.Fatal("a brief stall does not count after the overload")
 	}
 }
 

@@ -65,6 +65,7 @@ type Monitor struct {
 	verdicts  prometheus.Counter
 	shed      *prometheus.CounterVec
 	cutOff    atomic.Bool
+	overload  atomic.Bool
 	outcome   atomic.Pointer[outcome]
 
 	mu      sync.Mutex
@@ -119,6 +120,9 @@ func (m *Monitor) Unfit(peer string) bool { return m.outcome.Load().unfit[peer] 
 // CutOff reports whether this node's connections carry too little for it even to learn of a verdict.
 func (m *Monitor) CutOff() bool { return m.cutOff.Load() }
 
+// Overloaded reports whether this node has no spare CPU time while the syncs of its peers are late too. Moving leaders would then only add load.
+func (m *Monitor) Overloaded() bool { return m.overload.Load() }
+
 // Alarms returns the alarms about all nodes.
 func (m *Monitor) Alarms() []alarm.Alarm { return m.outcome.Load().alarms }
 
@@ -143,6 +147,7 @@ func (m *Monitor) step(node Node) {
 	c := node.Conditions()
 	own := m.observer.observe(m.collect(c))
 	m.updateCutOff()
+	m.overload.Store(m.observer.overloaded(c.Saturated))
 	own.Process = m.process
 	own.Clients = c.Clients
 	e := &Evidence{Self: m.self, Members: c.Members, Reports: m.observer.reports(), Override: c.Override}

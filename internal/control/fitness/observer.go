@@ -19,6 +19,8 @@ const (
 	saturatedFloor = 300 * time.Millisecond
 	// slowSyncs is the number of rounds in the window that make a disk slow, at half the floor of a link.
 	slowSyncs = 12
+	// lateSync is the duration from which the syncs of the peers indicate a general overload.
+	lateSync = 50 * time.Millisecond
 
 	outage    = 2 * time.Second
 	downAfter = int(outage / interval)
@@ -234,16 +236,26 @@ func (o *observer) othersReach(id telemetry.NodeID) bool {
 	return false
 }
 
+func (o *observer) peerSyncs() (syncs []time.Duration) {
+	for _, r := range o.reports() {
+		syncs = append(syncs, r.Sync)
+	}
+	return syncs
+}
+
+// overloaded implements Monitor.Overloaded.
+func (o *observer) overloaded(saturated bool) bool {
+	syncs := o.peerSyncs()
+	return saturated && len(syncs) > 0 && o.ofMajority(syncs) >= lateSync
+}
+
 func (o *observer) examineDisk(s sample, floor time.Duration) {
 	o.latestSyncs.set(o.round, s.sync)
 	o.syncs.set(o.round, 0)
 	if s.syncing {
 		o.syncs.set(o.round, s.sync)
 	}
-	var others []time.Duration
-	for _, r := range o.reports() {
-		others = append(others, r.Sync)
-	}
+	others := o.peerSyncs()
 	delay := o.syncs.largest(slowSyncs)
 	if reference := o.ofMajority(others); len(others) > 0 && o.disk.exceeds(delay, floor, reference) {
 		o.disk.raise(Finding{Slow, delay, reference})
