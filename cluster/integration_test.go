@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/detector"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -93,13 +94,12 @@ func machines(t *testing.T, n int) []*machine {
 	t.Helper()
 	var ms []*machine
 	var seeds []string
+	port, err := devcluster.FreePorts(n) // an ephemeral port could be taken before a start or restart
+	if err != nil {
+		t.Fatal(err)
+	}
 	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := &machine{t: t, id: telemetry.NodeID(fmt.Sprintf("n%d", i)), zone: telemetry.Zone(rune('a' + i%3)), dir: filepath.Join(t.TempDir(), "data"), gossip: l.Addr().String()}
-		_ = l.Close()
+		m := &machine{t: t, id: telemetry.NodeID(fmt.Sprintf("n%d", i)), zone: telemetry.Zone(rune('a' + i%3)), dir: filepath.Join(t.TempDir(), "data"), gossip: fmt.Sprint("127.0.0.1:", port+i)}
 		seeds = append(seeds, m.gossip)
 		ms = append(ms, m)
 		t.Cleanup(m.kill)
