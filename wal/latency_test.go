@@ -97,7 +97,7 @@ func TestOverloadExcusesOnlyBriefStalls(t *testing.T) {
 		return now < time.Duration(l.latency.until.Load())
 	}
 	l.SetOverloaded(true)
-	if slowAfter(time.Second) || slowAfter(time.Second) {
+	if slowAfter(2 * time.Second) {
 		t.Fatal("a stall of two seconds counts during an overload")
 	}
 	if !slowAfter(time.Second) {
