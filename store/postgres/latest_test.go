@@ -184,6 +184,30 @@ func TestLatestReadsAFewRowsPerSeries(t *testing.T) {
 	}
 }
 
+// The bounds of a series date from its first flush, so a plan that sorts the readings between them reads all later flushes.
+func TestLatestReadsAFewRowsPerSeriesWithinALease(t *testing.T) {
+	t.Parallel()
+	for _, age := range []time.Duration{3 * time.Hour, 30 * day} {
+		t.Run(age.String(), func(t *testing.T) {
+			t.Parallel()
+			url := server(t).Database(t)
+			f := &flushes{t: t, db: withoutKeeper(t, config(url))}
+			finishScan(t, f.db)
+			start := store.HourOf(time.Now().Add(-age).UnixMicro())
+			const devices, messages, flushCount = 50, 20, 25
+			for i := range int64(flushCount) {
+				f.add(fleet(5, 0, 0, devices, messages, start+i*messages*time.Second.Microseconds()))
+			}
+			ask[int](t, url, "analyze")
+			checkLatest(t, url, "after the flushes")
+			const limit = 200 * 10
+			if n := rowsRead(t, url, "select value from telemetry_latest"); n > limit {
+				t.Errorf("200 series read %d of 100,000 rows, want at most %d", n, limit)
+			}
+		})
+	}
+}
+
 func TestMostReadingsDoNotWriteTheirSeries(t *testing.T) {
 	var l leases
 	written, readings := 0, 0

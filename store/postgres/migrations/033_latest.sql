@@ -32,10 +32,11 @@ grant select, update on sluice_listed_scan to public;
 grant select on sluice_series_scan to public;
 
 -- Readings with the quality bit 2 came from the future, and are no present value.
+-- The planner expects few rows from "quality & 2 = 0", and then sorts all readings in the bounds instead of stopping at the latest.
 {{ define "lookup" -}}
 select t.time, t.value, {{ if eq . "telemetry" }}null::text collate "C" as text, 'good'::text collate "C" as status{{ else }}t.text, t.status{{ end }}, t.received, t.quality
             from {{ . }} t
-            where t.device_id = s.device_id and t.sensor = s.sensor and t.time >= s.since and t.time < s.until and t.quality & 2 = 0
+            where t.device_id = s.device_id and t.sensor = s.sensor and t.time >= s.since and t.time < s.until and t.quality & 2 <> 2
 {{- end }}
 
 -- Each lookup tests every chunk of its plan. The series that are still reporting, whose leases are shorter than nine days,
