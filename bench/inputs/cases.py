@@ -22,6 +22,7 @@ class Case:
     needs: list[str] = dataclasses.field(default_factory=list)
     arguments: str = "{binary}"
     binary: str = ""
+    wrapper: str = ""
     env: dict[str, str] = dataclasses.field(default_factory=dict)
     servers: str = ""
     expect: list[str] = dataclasses.field(default_factory=list)

@@ -69,6 +69,8 @@ class Runner:
         """Returns the exit code, or None after a timeout."""
         binary = self.binary.with_name(case.binary or self.binary.name)
         environment = os.environ | case.env | {"PORT": str(port), "SLUICE": str(binary), "INPUTS": str(self.inputs)}
+        if case.wrapper:
+            environment |= {"SLUICE": str(cases.HERE / case.wrapper), "WRAPPED": str(binary)}
         deadline = time.monotonic() + self.timeout
         with tempfile.TemporaryDirectory() as scratch, log.open("w") as output:
             command = self.command(case, binary, port, Path(scratch))
