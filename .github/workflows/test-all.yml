@@ -22,7 +22,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v5.0.0
-        with: {node-version: 22}
+        with: {node-version: 26}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       # The recordings are not in the repository, so the summary lists their tests as skipped.

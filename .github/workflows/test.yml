@@ -52,6 +52,8 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6.0.0
         with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v5.0.0
+        with: {node-version: 26}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: make lint test-python test-race vet-macos

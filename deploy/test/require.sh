@@ -25,8 +25,8 @@ for prerequisite in "${@:2}"; do
 		reason="needs root on Linux, with permission to create namespaces"
 		;;
 	nodejs)
-		has npm && node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)' 2>/dev/null && continue
-		reason="needs Node.js 20 or later, and npm"
+		has npm && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null && continue
+		reason="needs Node.js 26 or later, and npm"
 		;;
 	*)
 		has "$prerequisite" && continue

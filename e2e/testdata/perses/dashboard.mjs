@@ -3,9 +3,10 @@
 import {ThemeProvider} from '@mui/material';
 import {ChartsProvider, generateChartsTheme, getTheme, SnackbarProvider} from '@perses-dev/components';
 import {ViewDashboard} from '@perses-dev/dashboards';
-import panels from '@perses-dev/panels-plugin/plugin.json';
-import {dynamicImportPluginLoader, PluginRegistry, ValidationProvider} from '@perses-dev/plugin-system';
-import prometheus from '@perses-dev/prometheus-plugin/plugin.json';
+import {dynamicImportPluginLoader, getPluginModuleCompoundKey, PluginRegistry, ValidationProvider} from '@perses-dev/plugin-system';
+import * as prometheus from '@perses-dev/prometheus-plugin';
+import * as statChart from '@perses-dev/stat-chart-plugin';
+import * as timeSeriesChart from '@perses-dev/timeseries-chart-plugin';
 import {QueryClient, QueryClientProvider} from '@tanstack/react-query';
 import {createElement} from 'react';
 import {createRoot} from 'react-dom/client';
@@ -24,6 +25,18 @@ import {ReactRouter6Adapter} from 'use-query-params/adapters/react-router-6';
 function panel(name, plugin, query, seriesNameFormat) {
 	const queries = [{kind: 'TimeSeriesQuery', spec: {plugin: {kind: 'PrometheusTimeSeriesQuery', spec: {query, seriesNameFormat}}}}];
 	return {kind: 'Panel', spec: {display: {name}, plugin, queries}};
+}
+
+/**
+ * Registers the plugins of a module under the keys that the registry of Perses looks up.
+ * @param {typeof prometheus | typeof statChart | typeof timeSeriesChart} module
+ * @returns {import('@perses-dev/plugin-system').DynamicImportPlugin}
+ */
+function bundled(module) {
+	const resource = module.getPluginModule();
+	const {version} = resource.metadata;
+	const entries = resource.spec.plugins.map(({kind, spec: {name}}) => [getPluginModuleCompoundKey({kind, name, version}), module[name]]);
+	return {resource, importPlugin: async () => Object.fromEntries(entries)};
 }
 
 const chart = {kind: 'TimeSeriesChart', spec: {legend: {position: 'bottom'}}};
@@ -48,10 +61,7 @@ const dashboardResource = {
 };
 
 const theme = getTheme('light');
-const pluginLoader = dynamicImportPluginLoader([
-	{resource: panels, importPlugin: () => import('@perses-dev/panels-plugin')},
-	{resource: prometheus, importPlugin: () => import('@perses-dev/prometheus-plugin')},
-]);
+const pluginLoader = dynamicImportPluginLoader([prometheus, statChart, timeSeriesChart].map(bundled));
 const datasourceApi = {getDatasource: async () => undefined, getGlobalDatasource: async () => undefined, listDatasources: async () => [], listGlobalDatasources: async () => []};
 const providers = [
 	[BrowserRouter, {}],
