@@ -102,7 +102,7 @@ func readFindings(body []byte, now time.Time) (list []telemetry.Anomaly, err err
 	if array {
 		_, _ = in.Token() // it is there
 	}
-	for in.More() {
+	for in.More() && in.InputOffset() < int64(len(body)) { // More is also true at the end of an unclosed array
 		if len(list) == FindingsMax {
 			return nil, newProblem(http.StatusRequestEntityTooLarge, "more than %d findings: send them in several requests", FindingsMax)
 		}

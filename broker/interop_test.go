@@ -101,8 +101,7 @@ func TestPahoSeesReasons(t *testing.T) {
 	defer cancel()
 	for qos := byte(1); qos <= 2; qos++ {
 		r, err := c.Publish(ctx, &paho.Publish{Topic: topic1, QoS: qos, Payload: []byte("{")})
-		if r == nil || r.ReasonCode != 0x99 || (err == nil) != (qos == 2) || // paho reports PUBREC in the response only
-			qos == 1 && r.Properties.ReasonString != "not an object" {
+		if r == nil || r.ReasonCode != 0x99 || err == nil || qos == 1 && r.Properties.ReasonString != "not an object" {
 			t.Fatalf("QoS %d: got %+v, %v", qos, r, err)
 		}
 	}

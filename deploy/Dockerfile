@@ -1,7 +1,7 @@
 # docker build -f deploy/Dockerfile -t sluice .
 # The same files as in the archive of make image, for machines that have a container engine and no Go.
 # It names no user, because volumes of earlier releases are root's: start new nodes with --user 65532:65532.
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

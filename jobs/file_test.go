@@ -58,7 +58,7 @@ func TestWhatIsWrongWithAJobIsNamed(t *testing.T) {
 		{`"fw-12"`, `"notify-next"`, "the name of a device topic"},
 		{`"fw-12"`, `"fw.12"`, "invalid job id"},
 		{`"abortConfig"`, `"abortConfg"`, `unknown field "abortConfg"`},
-		{`"maximumPerMinute":900`, `"maximumPerMinute":"900"`, "MaximumPerMinute cannot be a JSON string"},
+		{`"maximumPerMinute":900`, `"maximumPerMinute":"900"`, "maximumPerMinute cannot be a JSON string"},
 		{`"description":"d",`, `"description":"d"`, "invalid JSON on line 2"},
 		{`thinggroup/lamps`, `thingtype/lamps`, "neither"},
 		{`"document":"{`, `"document":"[{`, "document is not valid JSON"},

@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 240
     # The tests install Debian's packages, and need root for namespaces and FUSE.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 8g
     steps:
       - uses: actions/checkout@v5.0.0

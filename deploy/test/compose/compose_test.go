@@ -133,7 +133,7 @@ func TestDrillDockerfileMakesTheFilesOfMakeImage(t *testing.T) {
 	engine.Require(t)
 	sh := engine.Top(t).Clone(t)
 	sh.Run(t, "podman", "import", "-q", "--change", "ENV PATH=/usr/local/go/bin:/usr/bin", "--change", "ENV GOPROXY=off",
-		sh.Run(t, "debian-root"), "docker.io/library/golang:1.26")
+		sh.Run(t, "debian-root"), "docker.io/library/golang:1.27")
 	build := []string{"podman", "build", "--pull=never", "--network=none", "--layers=false", "--ulimit=nofile=4096", "--ulimit=nproc=4096", "-f", "deploy/Dockerfile", "-t", "localhost/built:1"}
 	for variable, inside := range map[string]string{"GOROOT": "/usr/local/go:ro", "GOMODCACHE": "/root/go/pkg/mod", "GOCACHE": "/root/.cache/go-build"} {
 		build = append(build, "-v", sh.Run(t, "go", "env", variable)+":"+inside)

@@ -20,7 +20,7 @@ import (
 func TestRunbookFromAdvisoryToFix(t *testing.T) {
 	engine.Require(t)
 	operator := offline(t, engine.Top(t).Clone(t))
-	operator.Run(t, "sh", "-ec", "go get "+module+"@"+affected+"; git commit -q --allow-empty -am release; git tag v1.4.0; make packages DIST=bin/old")
+	operator.Run(t, "sh", "-ec", "go get "+importer+" "+module+"@"+affected+"; git commit -q --allow-empty -am release; git tag v1.4.0; make packages DIST=bin/old")
 	old := operator.Dir + "/bin/old/sluice-" + runtime.GOARCH
 	nodes := []*machine{boot(t), boot(t), boot(t)}
 	operator, api := install(t, operator, old, nodes)

@@ -10,4 +10,7 @@
 //
 // go-coap encodes messages, and pion/dtls runs handshakes and protects records. Their listeners are not used: both keep
 // goroutines for every peer, and pion's ignores a device that restarts with the same address and port.
+//
+// The package stays on version 3 of pion/dtls. In 4.0.5, a connection that follows new addresses reads ahead, so a reply can go
+// to the previous address, and the synchronous DetachedConn cannot be saved while its device sleeps.
 package coap

@@ -101,10 +101,10 @@ func TestNATSLogins(t *testing.T) {
 
 // natsOperator returns the configuration of a server with JWT authentication, and the credentials file of a user.
 func natsOperator(t *testing.T) (config, credentials string) {
-	operator, _ := nkeys.CreateOperator()
-	system, _ := nkeys.CreateAccount()
-	account, _ := nkeys.CreateAccount()
-	user, _ := nkeys.CreateUser()
+	operator, _ := nkeys.CreateOperator(nkeys.AlgEd25519)
+	system, _ := nkeys.CreateAccount(nkeys.AlgEd25519)
+	account, _ := nkeys.CreateAccount(nkeys.AlgEd25519)
+	user, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 	public := func(k nkeys.KeyPair) string { s, _ := k.PublicKey(); return s }
 	issue := func(issuer, subject nkeys.KeyPair, claims string) string {
 		encode := base64.RawURLEncoding.EncodeToString
