@@ -4,7 +4,7 @@ import {X509Certificate} from 'node:crypto';
 import {readFileSync} from 'node:fs';
 import {createInterface} from 'node:readline';
 import {setTimeout} from 'node:timers/promises';
-import opcua from 'node-opcua';
+import * as opcua from 'node-opcua';
 
 const {OPCUAServer, OPCUACertificateManager, SecurityPolicy, StatusCodes, VariantArrayType} = opcua;
 const [pki, ...otherNamespaces] = process.argv.slice(2);
