@@ -31,7 +31,7 @@
 //   - "version:" the test depends on the version or the feature level.
 //   - "message:" the test depends on the text of a message or the layout of a table.
 //
-// The tests use the npm packages of `make test-deps` and the recordings of the working tree.
+// The tests use the tools of `make test-deps`, the release's own npm packages and the recordings of the working tree.
 //
 // Each further line of an entry is a text that the failure must print. An entry whose test passes fails too. The output of a test
 // does not tell errors from logs, so a second failure in a listed test can go unnoticed: list the narrowest subtest.

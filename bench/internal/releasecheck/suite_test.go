@@ -72,7 +72,9 @@ func compileSuite(t *testing.T, before, after release) suite {
 		source = checkOut(t, after.commit)
 	}
 	tree := checkOut(t, before.commit)
-	linkPackages(t, workingTree, tree)
+	if os.Getenv("RELEASE_SUITE") != "" { // shortSuite needs no npm packages
+		installPackages(t, workingTree, tree)
+	}
 	builder, err := os.ReadFile(root + builderFile)
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(tree, builderFile), builder, 0o600))
@@ -85,12 +87,12 @@ func compileSuite(t *testing.T, before, after release) suite {
 	return s
 }
 
-// linkPackages gives a checkout the npm packages that make test-deps has installed in the working tree.
-func linkPackages(t *testing.T, workingTree, tree string) {
+// installPackages installs a release's own versions of the npm packages that make test-deps has installed in the working tree.
+func installPackages(t *testing.T, workingTree, tree string) {
 	for manifest := range strings.Lines(string(output(t, nil, "git", "-C", tree, "ls-files", "*/package.json"))) {
-		packages := filepath.Join(filepath.Dir(manifest), "node_modules")
-		if _, err := os.Stat(filepath.Join(workingTree, packages)); err == nil {
-			must(t, os.Symlink(filepath.Join(workingTree, packages), filepath.Join(tree, packages)))
+		dir := filepath.Dir(manifest)
+		if _, err := os.Stat(filepath.Join(workingTree, dir, "node_modules")); err == nil {
+			output(t, nil, root+"deploy/test/npm-install.sh", filepath.Join(tree, dir))
 		}
 	}
 }
