@@ -79,7 +79,7 @@ func dropHandshakeState(nc net.Conn) {
 	if !ok {
 		return
 	}
-	if config := tlsConfig(c); config != nil && (*config).Rand == nil && !(*config).DynamicRecordSizingDisabled {
+	if config := tlsConfig(c); config != nil && (*config).Rand == nil && !(*config).DynamicRecordSizingDisabled { //nolint:staticcheck // a caller may still set the deprecated Rand
 		*config = establishedConfig
 	}
 	if exporter := tlsExporter(c); exporter != nil {

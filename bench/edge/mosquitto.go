@@ -60,7 +60,7 @@ func (b *testbed) mosquitto(ctx context.Context, g *gateway, config string) (add
 	go func() { exited <- cmd.Wait() }()
 	g.onClose(func() {
 		_ = cmd.Process.Kill() // it may have exited
-		<-exited               // it was killed
+		<-exited               //nolint:errcheck // it was killed
 	})
 	address = fmt.Sprint("127.0.0.1:", port)
 	err = until(ctx, "mosquitto", func() bool {

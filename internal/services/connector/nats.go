@@ -86,7 +86,7 @@ func (s *natsSession) optional(ctx context.Context, requests func(context.Contex
 		return err
 	case <-s.denied:
 		cancel()
-		<-done
+		<-done //nolint:errcheck // the denial is the cause
 		s.serverError.Store(nil)
 		return nats.ErrPermissionViolation
 	}
