@@ -184,7 +184,7 @@ func failure(e *executions.Execution) string {
 	case e.Claimed:
 		return "reported success but never reported the version"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %.200s", e.Status, e.Details))
+	return strings.TrimSpace(fmt.Sprintf("%s %.200s", e.Status, string(e.Details))) // nil details would print as null
 }
 
 // listen fills in what the telemetry of a device says. One without sensors, which only tells its attributes now and then,
