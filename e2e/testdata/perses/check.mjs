@@ -10,6 +10,7 @@ const patienceMs = 180_000;
 const {outputFiles} = await build({
 	entryPoints: ['dashboard.mjs'], bundle: true, write: false, outdir: 'out', logLevel: 'error', loader: {'.css': 'empty'},
 	define: {'process.env.NODE_ENV': '"production"', 'global': 'window'},
+	mainFields: ['browser', 'module', 'main'], // one copy of each package, even if some plugin loads it with require
 });
 
 // Like the servers of Perses and Grafana, this one forwards queries and adds the credentials of the data source.
