@@ -139,7 +139,7 @@ for tool in "$@"; do
 	analysis) once analysis from_conda python=3.13 pyspark=4.1.2 openjdk=21 python-duckdb=1.5.1 duckdb-extension-httpfs=1.5.1 ;;
 	gotestsum) once gotestsum from_go gotest.tools/gotestsum@v1.13.0 ;;
 	golangci-lint) once golangci-lint from_go github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0 ;; # must be built with the Go that it checks
-	nfpm) once nfpm from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2 ;;
+	nfpm) once nfpm from_go github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0 ;;
 	cyclonedx-gomod) once cyclonedx-gomod from_go github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 ;;
 	govulncheck) once govulncheck from_go golang.org/x/vuln/cmd/govulncheck@v1.11.0 ;;
 	podman) from_debian iproute2 nftables && once podman from_conda podman=5.8.2 docker-compose=5.5.1 aardvark-dns ;;
