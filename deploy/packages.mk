@@ -37,7 +37,7 @@ compose-drill: ## test compose.yaml under load with node kills and log collectio
 	@$(call with_podman,postgresql prometheus telegraf debian-root,-run 'Drill.*$(ONLY)' ./deploy/test/compose)
 
 packages-drill: ## .deb and .rpm under systemd, go install, SBOM, scan, and the runbook for an advisory (as root; ONLY=Runbook chooses tests)
-	@$(GO) mod tidy -diff && cd / && $(GO) mod download github.com/tidwall/gjson@v1.18.0 github.com/tidwall/match@v1.1.1 github.com/tidwall/match@v1.2.0
+	@$(GO) mod tidy -diff && cd / && $(GO) mod download github.com/tidwall/gjson@v1.18.0 github.com/tidwall/pretty@v1.2.0 github.com/tidwall/match@v1.1.1 github.com/tidwall/match@v1.2.0
 	@$(call with_podman,debian-root nfpm cyclonedx-gomod govulncheck,-run '$(ONLY)' ./deploy/test/packages)
 
 # These are older than the check.

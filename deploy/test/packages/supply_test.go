@@ -25,8 +25,8 @@ const (
 	advisory = "GO-2099-0001"
 	module   = "github.com/tidwall/match"
 	affected = "v1.1.1"
-	fixed    = "v1.2.0"                           // packages-drill downloads it
-	importer = "github.com/tidwall/gjson@v1.18.0" // accepts both versions
+	fixed    = "v1.2.0"                                                            // packages-drill downloads it
+	importer = "github.com/tidwall/gjson@v1.18.0 github.com/tidwall/pretty@v1.2.0" // accept both versions
 )
 
 // plant writes a database in the format of vuln.go.dev that has the advisory.
