@@ -28,7 +28,7 @@ func TestDemoFailsOnlyIfReadingsAreLost(t *testing.T) {
 	}
 }
 
-func TestAgentIsAtMost21MB(t *testing.T) {
+func TestAgentIsAtMost20MB(t *testing.T) {
 	testenv.Extended(t)
 	if testenv.Race {
 		t.Skip("the race detector enlarges the binary")
@@ -37,7 +37,7 @@ func TestAgentIsAtMost21MB(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info.Size() > 21e6 {
+	if info.Size() > 20e6 {
 		t.Fatalf("sluice-edge has %d bytes", info.Size())
 	}
 }

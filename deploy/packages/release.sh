@@ -65,7 +65,7 @@ edge-binary)
 	GOOS=linux GOARCH=${ARCH%v7} go_pinned build -ldflags "-s -w -X main.version=$VERSION" -o "$BINARY" ./cmd/sluice-edge
 	size=$(wc -c <"$BINARY")
 	echo "$BINARY: $size bytes"
-	[ "$size" -le 21000000 ] || { echo "$BINARY exceeds the limit of 21 MB" >&2; exit 1; }
+	[ "$size" -le 20000000 ] || { echo "$BINARY exceeds the limit of 20 MB" >&2; exit 1; }
 	;;
 edge-package)
 	BINARY=$DIST/sluice-edge-$ARCH
