@@ -33,7 +33,7 @@ type Config struct {
 	Environ []string
 	// Recordings replace the generated readings.
 	Recordings []Recording
-	// Timeout bounds every wait for a condition; 0 is two minutes, or ten with TimescaleDB.
+	// Timeout bounds every wait for a condition; 0 is two minutes.
 	Timeout time.Duration
 	Logger  *slog.Logger // gets one record per step; nil is none
 }
@@ -101,10 +101,6 @@ type run struct {
 
 // Run performs a plan and ends with a comparison. A failed comparison is an error of type Differences.
 func Run(ctx context.Context, cfg Config, plan Plan) (Result, error) {
-	if cfg.Timescale != "" && cfg.Timeout == 0 {
-		// Expiry and tiering wait for the job sluice_aggregate. If it meets a running refresh, TimescaleDB retries it after five minutes.
-		cfg.Timeout = 10 * time.Minute
-	}
 	cfg.Timeout = cmp.Or(cfg.Timeout, 2*time.Minute)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	r := &run{cfg: cfg, plan: plan, model: newModel(), follower: newFollower(), shards: plan.Shards, previous: plan.Previous, upgraded: !plan.Previous}
