@@ -24,6 +24,9 @@ const (
 	jobRunMax = time.Hour
 	// jobLockFailuresMax is how many runs in a row may fail for a lock, as beside a manual refresh.
 	jobLockFailuresMax = 2
+	// aggregateLockGrace is how long those failures take with TimescaleDB's default retry period. sluice_aggregate is retried
+	// sooner, and would otherwise raise the alarm beside any refresh of a minute.
+	aggregateLockGrace = 15 * time.Minute
 )
 
 // States of a job that raise an alarm; they are the values of a metric's label.
@@ -45,6 +48,7 @@ type job struct {
 	Failures  int32          // in a row
 	Code      string         // SQLSTATE of the last failure, if the role may see it
 	Message   string         // likewise
+	Failing   *time.Duration // since the first of those failures; nil if the role may not see it
 	Late      *time.Duration // since it was due; nil before its first run and during a run
 	Started   *time.Duration // since an unfinished run began
 	Running   bool
@@ -53,7 +57,7 @@ type job struct {
 const (
 	selectJobs = `select j.job_id, j.proc_name::text, coalesce(a.view_name, j.hypertable_name, 'telemetry')::text, j.scheduled, j.schedule_interval,
 			case when s.last_run_status = 'Failed' then greatest(e.failures, 1) else coalesce(e.failures, 0) end::int,
-			coalesce(e.sqlerrcode, ''), coalesce(e.err_message, ''),
+			coalesce(e.sqlerrcode, ''), coalesce(e.err_message, ''), now() - e.since,
 			case when isfinite(s.next_start) then now() - s.next_start end,
 			case when isfinite(s.last_run_started_at) and s.last_run_status is null then now() - s.last_run_started_at end,
 			exists (select from pg_stat_activity p where p.datname = current_database() and p.application_name = j.application_name)
@@ -61,7 +65,8 @@ const (
 		left join timescaledb_information.continuous_aggregates a
 			on (a.materialization_hypertable_schema, a.materialization_hypertable_name) = (j.hypertable_schema, j.hypertable_name)
 		left join lateral (select * from timescaledb_information.job_stats where job_id = j.job_id limit 1) s on true
-		left join lateral (select sqlerrcode, err_message, count(*) over () as failures from timescaledb_information.job_errors
+		left join lateral (select sqlerrcode, err_message, count(*) over () as failures, min(start_time) over () as since
+			from timescaledb_information.job_errors
 			where s.last_run_status is distinct from 'Success' and job_id = j.job_id and sqlerrcode is not null
 				and start_time > s.last_successful_finish order by start_time desc limit 1) e on true
 		where coalesce(a.view_schema, j.hypertable_schema) = current_schema() and coalesce(a.view_name, j.hypertable_name) = any($1)
@@ -82,7 +87,7 @@ func (j *job) state(known time.Duration) (state, text string) {
 	switch {
 	case !j.Scheduled:
 		return jobPaused, fmt.Sprintf("%s is not scheduled: run SELECT alter_job(%d, scheduled => true)", name, j.ID)
-	case j.Failures > jobLockFailuresMax || j.Failures > 0 && j.Code != codeLockTimeout:
+	case j.Failures > 0 && !j.brieflyLocked():
 		if j.Message == "" {
 			return jobFailing, name + " is failing: see timescaledb_information.job_errors as the owner of the tables"
 		}
@@ -96,6 +101,17 @@ func (j *job) state(known time.Duration) (state, text string) {
 		return jobOverdue, name + " is overdue: check timescaledb.max_background_workers, max_worker_processes and the server's log"
 	}
 	return "", ""
+}
+
+// brieflyLocked reports whether the job has failed for a lock that is still expected to end by itself.
+func (j *job) brieflyLocked() bool {
+	if j.Code != codeLockTimeout {
+		return false
+	}
+	if j.Failures <= jobLockFailuresMax {
+		return true
+	}
+	return j.Proc == aggregateProc && j.Failing != nil && *j.Failing < aggregateLockGrace
 }
 
 // pausedBySluice reports whether sluice_schedule_minutes has paused the job.

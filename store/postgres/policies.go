@@ -256,18 +256,31 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 				return fmt.Errorf("%s of %s: %w", p.proc, p.rel, err)
 			}
 		}
-		_, err = tx.Exec(ctx, scheduleMaintenance)
-		return err
+		if _, err := tx.Exec(ctx, scheduleMaintenance); err != nil {
+			return err
+		}
+		if _, err := tx.Exec(ctx, shortenAggregateRetry); err != nil {
+			return fmt.Errorf("set the retry period of %s: %w", aggregateProc, err)
+		}
+		return nil
 	})
 }
 
+const aggregateProc = "sluice_aggregate"
+
 // ownJobs are the procedures that the migrations create.
-var ownJobs = []policy{{proc: "sluice_compress", rel: "telemetry", on: true}, {proc: "sluice_aggregate", rel: "telemetry", on: true}}
+var ownJobs = []policy{{proc: "sluice_compress", rel: "telemetry", on: true}, {proc: aggregateProc, rel: "telemetry", on: true}}
 
 // scheduleMaintenance adds ownJobs, and sets the segments of a table that has just become a hypertable.
 const scheduleMaintenance = `select add_job(name::regproc, '1 minute', fixed_schedule => false) from unnest(array['sluice_compress', 'sluice_aggregate']) name
 	where not exists (select from timescaledb_information.jobs where proc_schema = current_schema() and proc_name = name);
 	select sluice_set_segments(), sluice_schedule_minutes()`
+
+// shortenAggregateRetry replaces TimescaleDB's default retry period, but not an operator's. sluice_aggregate fails if it meets
+// a running refresh, and cannot catch that error, because a refresh commits. Expiry and the tier wait for the job.
+// The scheduler multiplies the period by up to 20 failures, so a broken job still ends up at one attempt in five minutes.
+const shortenAggregateRetry = `select alter_job(job_id, retry_period => '15 seconds') from timescaledb_information.jobs
+	where proc_schema = current_schema() and proc_name = 'sluice_aggregate' and retry_period = '5 minutes' and pg_has_role(owner::oid, 'usage')`
 
 // applyChunks applies Config.Chunk to all hypertables, and lists those other than telemetry.
 func (db *DB) applyChunks(ctx context.Context, tx pgx.Tx) (others []string, err error) {
