@@ -12,7 +12,7 @@ edge_release = $(foreach ARCH,$(1),$(release) $(2) &&) true
 .PHONY: edge edge-packages edge-demo bench-edge test-edge-arm test-edge-package test-writes
 
 edge: ## build bin/sluice-edge, the edge agent
-	$(QUIET)$(GO) build -ldflags "-s -w -X main.version=$(VERSION)" -o $(EDGE) ./cmd/sluice-edge
+	$(QUIET)GO='$(GO)' cmd/sluice-edge/build.sh $(EDGE) '$(VERSION)'
 
 edge-packages: ## build the agent's binaries and .deb packages in bin/dist (EDGE_ARCHS="amd64 arm64 armv7")
 	@$(call edge_release,$(EDGE_ARCHS),edge-binary) && $(call edge_release,$(EDGE_ARCHS),edge-package)

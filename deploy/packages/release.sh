@@ -9,11 +9,13 @@ cd "$(dirname "$0")/../.."
 export BINARY=$DIST/sluice-$ARCH
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 1)}
 
-# go_pinned ARGUMENTS: the Go of go.mod, whatever this machine has and has set.
-go_pinned() {
+# pinned COMMAND...: runs it with the Go of go.mod, whatever this machine has and has set.
+pinned() {
 	GOTOOLCHAIN=go$(awk '$1 == "go" { print $2 }' go.mod) GOFLAGS='-mod=readonly -trimpath -gcflags=all=-dwarf=false -buildvcs=false' GOWORK=off \
-		CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOARM=7 GOEXPERIMENT='' GOFIPS140=off go "$@"
+		CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOARM=7 GOEXPERIMENT='' GOFIPS140=off GO=go "$@"
 }
+
+go_pinned() { pinned go "$@"; }
 
 # package_version: VERSION so that dpkg and rpm order it rightly: 1.2.3~rc.1 < 1.2.3 < 1.2.3+git20270101120000.4e0a2cd0a1b2 < 1.2.4
 package_version() {
@@ -62,7 +64,7 @@ packages)
 	;;
 edge-binary)
 	BINARY=$DIST/sluice-edge-$ARCH
-	GOOS=linux GOARCH=${ARCH%v7} go_pinned build -ldflags "-s -w -X main.version=$VERSION" -o "$BINARY" ./cmd/sluice-edge
+	GOOS=linux GOARCH=${ARCH%v7} pinned cmd/sluice-edge/build.sh "$BINARY" "$VERSION"
 	size=$(wc -c <"$BINARY")
 	echo "$BINARY: $size bytes"
 	[ "$size" -le 20000000 ] || { echo "$BINARY exceeds the limit of 20 MB" >&2; exit 1; }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -83,6 +84,22 @@ func (v Variant) build() (string, error) {
 		// Through a link, the program would print another path than the one that tests know.
 		return binary, exec.Command("cp", given, binary).Run()
 	}
+	cmd := v.command(pkg, binary)
+	cmd.Dir = os.Getenv(SourceEnv)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+	}
+	return binary, nil
+}
+
+// command returns the command that builds a main package.
+func (v Variant) command(pkg, binary string) *exec.Cmd {
+	if v.Package != "" && v.Tags == "" && !testenv.Race {
+		if script := buildScript(pkg); script != "" {
+			return exec.Command(script, binary, v.Version)
+		}
+	}
 	// Unlike "go build", "go run" strips the executable and keeps it in the build
 	// cache, so test packages share one link. "-exec cp" copies it from there.
 	args := []string{"run", "-exec", "cp", "-tags=" + v.Tags}
@@ -92,11 +109,20 @@ func (v Variant) build() (string, error) {
 	if testenv.Race {
 		args = append(args, "-race")
 	}
-	cmd := exec.Command("go", append(args, pkg, binary)...)
-	cmd.Dir = os.Getenv(SourceEnv)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+	return exec.Command("go", append(args, pkg, binary)...)
+}
+
+// buildScript returns the path of the build.sh that builds a package for releases, or "" if the package has none.
+func buildScript(pkg string) string {
+	list := exec.Command("go", "list", "-find", "-f", "{{.Dir}}", pkg)
+	list.Dir = os.Getenv(SourceEnv)
+	out, err := list.Output()
+	if err != nil {
+		return "" // the build reports the cause
 	}
-	return binary, nil
+	script := filepath.Join(strings.TrimSpace(string(out)), "build.sh")
+	if _, err := os.Stat(script); err != nil {
+		return ""
+	}
+	return script
 }

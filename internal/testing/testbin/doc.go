@@ -8,6 +8,8 @@
 // and a data race in any of them fails the package. Child processes must
 // inherit the environment variable GORACE for that.
 //
+// A main package with a script "build.sh OUTPUT VERSION" is built by that script, as in a release.
+//
 // TEST_CHILD_GOMAXPROCS sets GOMAXPROCS for child processes only.
 //
 // [SourceEnv] and [BinaryEnv] select the executables of another checkout.
