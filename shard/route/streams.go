@@ -23,9 +23,14 @@ const (
 	cancelTimeout = 200 * time.Millisecond
 	// streamAttempts covers the failure of a node while its shard computes a result.
 	streamAttempts = 3
+	// streamMovesMax is larger, because leaders leave a node at each stall of its disk and return within seconds.
+	streamMovesMax = 10
 )
 
-var errStreamLost = fmt.Errorf("the node stopped responding during the query: %w", store.ErrUnavailable)
+var (
+	errStreamLost  = fmt.Errorf("the node stopped responding during the query: %w", store.ErrUnavailable)
+	errLeaderMoved = fmt.Errorf("the leader changed during the query: %w", store.ErrUnavailable)
+)
 
 // OpenStream starts a query on the leader of a shard. The caller must close the reader. A leader of an earlier release
 // causes rpc.ErrVersion.
@@ -44,16 +49,26 @@ func (r *Router) OpenStream(ctx context.Context, id telemetry.ShardID, kind rpc.
 	return stream.NewReader(remote, response)
 }
 
-// EachFrame is OpenStream with a callback. A frame is valid until use returns. If the leader fails before the first
+// EachFrame is OpenStream with a callback. A frame is valid until use returns. If the leader fails or changes before the first
 // frame, the query is repeated on the next one.
 func (r *Router) EachFrame(ctx context.Context, id telemetry.ShardID, kind rpc.StreamKind, request []byte, use func(frame []byte) error) error {
-	for attempt := 1; ; attempt++ {
+	failures := 0
+	moves := 0
+	for {
 		reader, err := r.OpenStream(ctx, id, kind, request)
 		if err != nil {
 			return err
 		}
 		used, err := drain(ctx, reader, use)
-		if used || !errors.Is(err, errStreamLost) || attempt == streamAttempts {
+		switch {
+		case errors.Is(err, errLeaderMoved):
+			moves++
+		case errors.Is(err, errStreamLost):
+			failures++
+		default:
+			return err
+		}
+		if used || failures == streamAttempts || moves > streamMovesMax {
 			return err
 		}
 	}
@@ -94,6 +109,7 @@ func (s *streamRemote) Poll(ctx context.Context, id uint64) ([]byte, error) {
 	defer cancel()
 	for {
 		response, err := s.router.askReplica(attempt, s.peer, s.shard, wire.AppendUint([]byte{rpc.PollStream}, id))
+		_, moved := errors.AsType[*rpc.NotLeaderError](err)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -101,6 +117,9 @@ func (s *streamRemote) Poll(ctx context.Context, id uint64) ([]byte, error) {
 			return nil, ErrResizing
 		case err == nil || final(err):
 			return response, err
+		case moved:
+			s.router.learn(s.shard, err)
+			return nil, fmt.Errorf("shard %d on %s: %s: %w", s.shard, s.peer, err.Error(), errLeaderMoved)
 		case !errors.Is(err, mux.ErrBusy) || !retry.Wait(attempt, routeRetry): // a busy node has not seen the poll
 			// The cause is not wrapped, because it can be io.EOF.
 			return nil, fmt.Errorf("shard %d on %s: %s: %w", s.shard, s.peer, err.Error(), errStreamLost)
