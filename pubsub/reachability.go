@@ -27,6 +27,8 @@ const (
 	unreachableAfter = reachedMax + pullHold + 100*time.Millisecond
 	// lostAfter is how long a shard must have been missed without a break to be lost.
 	lostAfter = 2 * pullHold
+	// reportGapMax is the longest interval between the peers' reports of a shard that is not a break.
+	reportGapMax = pullHold + pullHold/2
 	// pauseMax is how late the hub's beat may be. Beyond it, this process stood still, and
 	// what it has missed says nothing.
 	pauseMax = pullHold - beat
@@ -50,9 +52,12 @@ func (o *origin) misses(now time.Time) bool {
 	if age < unreachableAfter-pullHold {
 		return false
 	}
-	if o.missed.IsZero() {
+	// During a break no node hears a leader, and a peer may hear the next one just before this node does.
+	interrupted := now.Sub(o.reported) > reportGapMax && !o.lost(now)
+	if o.missed.IsZero() || interrupted {
 		o.missed = now
 	}
+	o.reported = now
 	return age >= unreachableAfter && now.Sub(o.missed) >= pullHold/2
 }
 

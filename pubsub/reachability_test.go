@@ -86,6 +86,31 @@ func TestALeaderThatDiesIsNotTakenToBeElsewhere(t *testing.T) {
 	}
 }
 
+// A peer names the shard once more after its leader has died, and then hears the next leader first.
+func TestNextLeaderIsNotUnreachableBecauseAPeerHearsItFirst(t *testing.T) {
+	died := time.Now()
+	lastReport := died.Add(reachedMax)
+	seen := []telemetry.ShardID{3}
+	for election := lostAfter; election < 5*time.Second; election += beat {
+		r := newRoutes("n1.00000001")
+		r.apply(shardSource(3), mark{1 << eraBits, 1}, true, nil)
+		r.sources[shardSource(3)].hear(died.Add(-pullHold))
+		r.compare(seen, lastReport)
+
+		elected := lastReport.Add(election)
+		if lost := r.compare(seen, elected); len(lost) > 0 || r.unreachable(3, elected) {
+			t.Fatalf("after an election of %v, one report makes the shard unreachable; lost: %v", election, lost)
+		}
+		r.compare(seen, elected.Add(pullHold))
+		if lost := r.compare(seen, elected.Add(lostAfter)); len(lost) != 1 {
+			t.Fatalf("after an election of %v, a leader that only the peer hears is not lost", election)
+		}
+		if lost := r.compare(seen, elected.Add(lostAfter+unreachableMax)); len(lost) != 1 {
+			t.Fatal("a late report ends the loss of the shard")
+		}
+	}
+}
+
 // TestAShardIsAstrayWhileAnotherNodeSaysSo, and no longer.
 func TestAShardIsAstrayWhileAnotherNodeSaysSo(t *testing.T) {
 	r, cut := newRoutes("n1.00000001"), time.Now()

@@ -45,7 +45,8 @@ type origin struct {
 	spoke       time.Time // when its owner last spoke of it, on any route
 	heard       time.Time // the same without a relay
 	missed      time.Time // when a peer first said that it hears a leader that this node does not; zero since it does
-	unreachable time.Time // when a peer last said so, for long enough
+	reported    time.Time // when a peer last said so
+	unreachable time.Time // the same, once the shard has been missed for long enough
 }
 
 // target is where a matching filter leads; group is the whole filter of a shared
