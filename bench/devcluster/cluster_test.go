@@ -272,6 +272,22 @@ func TestNodeCanBeKilledAndStartedByATest(t *testing.T) {
 	}
 }
 
+func TestQuitLogsTheStacksOfANode(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	n := launch(t, options(t, dir)).Nodes()[0]
+	if err := n.Quit(); err != nil {
+		t.Fatal(err)
+	}
+	log, err := os.ReadFile(filepath.Join(dir, n.ID+".log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n.Running() || !strings.Contains(string(log), "shard.(*Host).Run") {
+		t.Errorf("running: %v, log:\n%s", n.Running(), log)
+	}
+}
+
 // A node is told to stop before it has begun to handle signals.
 func TestNodeStopsInItsFirstMoment(t *testing.T) {
 	t.Parallel()

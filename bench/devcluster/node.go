@@ -92,6 +92,23 @@ func (n *Node) Kill() error {
 	return nil
 }
 
+// Quit ends a running process with SIGQUIT, which writes the stacks of its goroutines to its log. One that does not react is killed.
+func (n *Node) Quit() error {
+	if !n.Running() {
+		return nil
+	}
+	n.expect()
+	if err := n.Signal(syscall.SIGQUIT); err != nil {
+		return err
+	}
+	select {
+	case <-n.done:
+		return nil
+	case <-time.After(stopMax):
+		return n.Kill()
+	}
+}
+
 // Terminate ends the process with SIGTERM and waits until it is gone; one that
 // takes too long is killed, and one that ends badly is an error.
 func (n *Node) Terminate() error { return n.terminate(stopMax) }

@@ -108,6 +108,11 @@ func Run(ctx context.Context, cfg Config, plan Plan) (Result, error) {
 	r.postgres = plan.Postgres
 	r.erasesTier, r.everDeleted = !plan.mayRewind(), map[string]bool{}
 	err := r.perform(ctx, plan)
+	if err != nil && r.cluster != nil {
+		for _, n := range r.cluster.Nodes() {
+			err = errors.Join(err, n.Quit()) // the stacks explain a timeout
+		}
+	}
 	err = errors.Join(err, r.close())
 	res := Result{Plan: r.plan, Present: map[string]int{}, Lost: r.model.lost, Alarms: r.alarms, Unreported: r.unreportedBefore + r.unreported}
 	for k, v := range r.model.now {
