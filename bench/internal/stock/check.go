@@ -12,7 +12,7 @@ import (
 )
 
 // Check follows Finish. It waits until an export and the SQL reader have each reading exactly once, and the subscriber has each
-// at least once, in order unless it was bridged. It then stops Mosquitto and removes the subscriber's session.
+// at least once, in order unless it was bridged. It then stops Mosquitto and the devices, and removes the subscriber's session.
 // The summary is also valid with an error.
 func (c *Clients) Check(ctx context.Context) (summary string, err error) {
 	sent, err := readRecord(c.path(sentFile))
@@ -27,7 +27,8 @@ func (c *Clients) Check(ctx context.Context) (summary string, err error) {
 	if err := c.await(ctx, func() error { return c.compare(ctx, sent) }); err != nil {
 		return summary, err
 	}
-	c.mosquitto.kill() // if it hangs, it takes a whole core
+	c.mosquitto.kill() // first, because it can hang when a device leaves
+	c.devices.kill()
 	return summary, c.stop(ctx, c.subscriber)
 }
 

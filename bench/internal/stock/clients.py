@@ -1,6 +1,7 @@
 """Paho devices and a subscriber. Usage: clients.py devices|subscriber, in a directory with clients.json.
 
-Each role appends lines of "TOPIC PAYLOAD" to its record. After SIGTERM, devices wait for their acknowledgements and exit.
+Each role appends lines of "TOPIC PAYLOAD" to its record. After SIGTERM, devices wait for their acknowledgements and
+create finished.txt. The bridged devices then stay connected until the process is killed.
 """
 
 import csv
@@ -12,7 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -24,7 +25,6 @@ Row = dict[str, str]
 # Messages per second, by the state that the bridge reports. Mosquitto queues 1,000 messages, and waits up to 30 s before each
 # attempt to reconnect. The lower rate lets its queue outlast an outage of four minutes.
 BRIDGE_RATES = {b"1": 20, b"0": 4}
-DRAIN_SECONDS = 3
 
 config = json.loads(Path("clients.json").read_text())
 stopping = threading.Event()
@@ -124,7 +124,8 @@ def sleeper(name: str, source: Source, clean: bool) -> None:
         stopping.wait(config["sleep_seconds"])
 
 
-def bridged(name: str, source: Source) -> None:
+def bridged(name: str, source: Source) -> Client:
+    """Returns its client, which is still connected."""
     rate = BRIDGE_RATES[b"0"]
 
     def on_state(_client: object, _data: object, message: Any) -> None:
@@ -138,21 +139,22 @@ def bridged(name: str, source: Source) -> None:
     while row := source.take():
         client.send(row)
         stopping.wait(len(row) * len(config["bridged"]) / rate)
-
-    # After many reconnects of its bridge, Mosquitto 2.0.11 can hang when a client leaves. Its queue must be empty by then.
-    client.run_until(lambda: rate == BRIDGE_RATES[b"1"])
-    drained = time.monotonic() + DRAIN_SECONDS
-    client.run_until(lambda: time.monotonic() >= drained)
-    client.disconnect()
+    return client
 
 
 def devices() -> None:
     source = Source(config["recording"])
     with ThreadPoolExecutor(len(config["sleepers"]) + len(config["bridged"])) as pool:
-        tasks = [pool.submit(sleeper, name, source, i % 2 == 0) for i, name in enumerate(config["sleepers"])]
-        tasks += [pool.submit(bridged, name, source) for name in config["bridged"]]
-    for task in tasks:
-        task.result()
+        sleeping = [pool.submit(sleeper, name, source, i % 2 == 0) for i, name in enumerate(config["sleepers"])]
+        bridging = [pool.submit(bridged, name, source) for name in config["bridged"]]
+
+        # After many reconnects of its bridge, Mosquitto 2.0.11 can hang when a client leaves, and never empty its queue.
+        for task in as_completed(bridging):
+            task.result().paho.loop_start()
+        for sleep in sleeping:
+            sleep.result()
+    Path("finished.txt").touch()
+    threading.Event().wait()
 
 
 def subscriber() -> None:

@@ -25,6 +25,10 @@ func (p *process) kill() {
 	<-p.done
 }
 
+func (p *process) terminate() {
+	_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails if it has exited
+}
+
 // spawn starts a program that runs until Close at most. Its output goes to NAME.log.
 func (c *Clients) spawn(name, program string, args ...string) (*process, error) {
 	log, err := os.Create(c.path(name + ".log"))
@@ -65,6 +69,6 @@ func (c *Clients) wait(ctx context.Context, p *process) error {
 }
 
 func (c *Clients) stop(ctx context.Context, p *process) error {
-	_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails if it has exited
+	p.terminate()
 	return c.wait(ctx, p)
 }

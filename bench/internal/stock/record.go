@@ -13,6 +13,7 @@ import (
 const (
 	sentFile     = "sent.txt"
 	receivedFile = "received.txt"
+	finishedFile = "finished.txt" // empty
 )
 
 // record has the values of each series, "DEVICE/SENSOR", in order.

@@ -165,7 +165,11 @@ func (c *Clients) startRole(ctx context.Context, role, file string) (*process, e
 	if err != nil {
 		return nil, err
 	}
-	return p, c.await(ctx, func() error {
+	return p, c.awaitFile(ctx, file)
+}
+
+func (c *Clients) awaitFile(ctx context.Context, file string) error {
+	return c.await(ctx, func() error {
 		_, err := os.Stat(c.path(file))
 		return err
 	})
@@ -223,12 +227,16 @@ func (c *Clients) AwaitSent(ctx context.Context, want int) error {
 	})
 }
 
-// Finish repairs the links, and stops the devices when all their messages are acknowledged. The bridge may still hold some.
+// Finish repairs the links, stops publishing, and waits until all messages are acknowledged. The bridge may still hold some.
 func (c *Clients) Finish(ctx context.Context) error {
 	for _, l := range c.links() {
 		l.setLossy(false)
 	}
-	return c.stop(ctx, c.devices)
+	c.devices.terminate()
+	if err := c.awaitFile(ctx, finishedFile); err != nil {
+		return fmt.Errorf("wait for the devices to finish: %w", err)
+	}
+	return nil
 }
 
 // Close kills the programs.
