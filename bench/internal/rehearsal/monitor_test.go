@@ -68,6 +68,7 @@ func (r *rehearsal) monitor(ctx context.Context) {
 		}
 		for i, n := range r.Nodes() {
 			if metrics, err := r.metrics(ctx, n); !r.journal.failed(ctx, "monitor", err) {
+				r.disconnects.observe(s.at, n.ID, metrics)
 				s.nodes[i] = map[string]float64{logSize: sizeOf(filepath.Join(n.Data, "wal"))}
 				for _, name := range []string{resident, liveMemory, goroutines, descriptors, cpuSeconds, logWritten, tierRows} {
 					s.nodes[i][name] = metrics[name]

@@ -9,13 +9,14 @@ import (
 	"github.com/sluice-iot/sluice/bench/report"
 )
 
-// rehearsal is one run. Its samples belong to the monitor until that has stopped.
+// rehearsal is one run. Its samples and disconnects belong to the monitor until that has stopped.
 type rehearsal struct {
 	*production
 	history
-	fleet  *fleet
-	stock  *stock.Clients
-	result *report.Report
+	disconnects disconnects
+	fleet       *fleet
+	stock       *stock.Clients
+	result      *report.Report
 }
 
 // probe returns the evidence for a statement, or an error.

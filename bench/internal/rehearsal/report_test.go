@@ -103,4 +103,8 @@ func (r *rehearsal) describe() {
 	for _, f := range r.journal.findings() {
 		table.Row(cmp.Or(f.cause, "NONE"), f.kind, f.count, r.minute(f.at), r.minute(f.last), fmt.Sprintf("%.300s", f.text))
 	}
+	table = r.result.Table("Connections closed by the nodes", "Fault", "Reason", ">Count", ">First minute", ">Last minute")
+	for _, s := range r.disconnects.summarize(r.journal.episodes) {
+		table.Row(s.fault, s.reason, int(s.count), r.minute(s.first), r.minute(s.last))
+	}
 }
