@@ -74,14 +74,15 @@ type Monitor struct {
 	pending map[string]bool  // peers with a probe under way
 
 	// Only Run uses the remaining fields.
-	observer   *observer
-	previous   Conditions
-	syncAge    int // rounds since the log last made progress
-	cutOffFor  int // remaining rounds
-	candidate  Verdict
-	confirmed  int // rounds for which candidate has not changed
-	evacuation evacuation
-	spreader   spreader
+	observer       *observer
+	previous       Conditions
+	syncAge        int // rounds since the log last made progress
+	cutOffFor      int // remaining rounds
+	candidate      Verdict
+	confirmed      int // rounds for which candidate has not changed
+	unfitConfirmed int // the same for its unfit nodes
+	evacuation     evacuation
+	spreader       spreader
 }
 
 // outcome is the verdict in force.
@@ -205,12 +206,7 @@ func (m *Monitor) decide(e *Evidence) {
 	if v[m.self] == Unfit && !e.mayWithdraw() {
 		clear(v)
 	}
-	m.confirmed++
-	if !maps.Equal(v, m.candidate) {
-		m.candidate = v
-		m.confirmed = 0
-	}
-	if m.confirmed < confirmAfter {
+	if !m.confirm(v) {
 		return
 	}
 	next := &outcome{verdict: v, unfit: map[string]bool{}, alarms: e.alarms(v)}
@@ -227,6 +223,24 @@ func (m *Monitor) decide(e *Evidence) {
 		}
 	}
 	m.outcome.Store(next)
+}
+
+// confirm counts a round, and reports whether its verdict takes effect. A change of the unfit nodes does not wait for stable
+// followers, because a link that keeps reconnecting alternates between slow and broken.
+func (m *Monitor) confirm(v Verdict) bool {
+	m.confirmed++
+	m.unfitConfirmed++
+	if !maps.Equal(v, m.candidate) {
+		m.confirmed = 0
+	}
+	if !v.sameUnfit(m.candidate) {
+		m.unfitConfirmed = 0
+	}
+	m.candidate = v
+	if v.sameUnfit(m.outcome.Load().verdict) {
+		return m.confirmed >= confirmAfter
+	}
+	return m.unfitConfirmed >= confirmAfter
 }
 
 func (m *Monitor) probeAll(members []Member, report []byte) {

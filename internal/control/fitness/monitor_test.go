@@ -76,6 +76,38 @@ func TestFaultIsFoundNamedAndForgiven(t *testing.T) {
 	}
 }
 
+// Dropped large packets stall only the links that carry some. Each of them reconnects in its own rhythm, and so alternates
+// between slow and broken. The links of n4 stay healthy, so the other ends alternate between fit and following.
+func TestChangingFollowersDoNotDelayTheVerdict(t *testing.T) {
+	const cycle = 6 * time.Second
+	delay := func(from, to, bytes int) time.Duration {
+		if from%3 == 2 {
+			from, to = to, from
+		}
+		if from%3 == 2 || to%3 != 2 || from == 4 {
+			return ms
+		}
+		phase := time.Duration(time.Now().Add(time.Duration(from)*time.Second).UnixNano()) % cycle
+		reconnected := phase < time.Second
+		return onlyIf(bytes > 0 || !reconnected, lost)
+	}
+	inCluster(t, 6, func(c *testCluster) {
+		c.set(world{delay: delay})
+		time.Sleep(15 * time.Second)
+		for range minute {
+			for _, healthy := range []int{0, 1, 3, 4} {
+				n := c.nodes[healthy]
+				for i, m := range c.members {
+					if got := n.Unfit(m.Peer); got != (i%3 == 2) {
+						c.Fatalf("%s finds %s unfit: %t; grades are %s", n.self, m.ID, got, c.grades())
+					}
+				}
+			}
+			time.Sleep(interval)
+		}
+	})
+}
+
 func TestHarmlessOrGeneralConditionsGiveNoVerdict(t *testing.T) {
 	noisy := func(median time.Duration) world {
 		streams := map[int]*rand.Rand{} // one for each link and disk, so that scheduling does not change the draws

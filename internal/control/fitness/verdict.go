@@ -40,6 +40,18 @@ const (
 // Verdict has the grade of each node that is not Fit.
 type Verdict map[telemetry.NodeID]Grade
 
+// sameUnfit reports whether two verdicts differ at most in their followers.
+func (v Verdict) sameUnfit(other Verdict) bool {
+	for _, verdict := range [...]Verdict{v, other} {
+		for id := range verdict {
+			if (v[id] == Unfit) != (other[id] == Unfit) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // suspicion is the finding of one node about another.
 type suspicion struct {
 	from, to telemetry.NodeID
