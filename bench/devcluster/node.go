@@ -97,15 +97,20 @@ func (n *Node) Quit() error {
 	if !n.Running() {
 		return nil
 	}
+	return n.stop(syscall.SIGQUIT, stopMax)
+}
+
+// stop sends a signal and waits for the process to exit. After the timeout, it kills the process and returns an error.
+func (n *Node) stop(signal syscall.Signal, timeout time.Duration) error {
 	n.expect()
-	if err := n.Signal(syscall.SIGQUIT); err != nil {
+	if err := n.Signal(signal); err != nil {
 		return err
 	}
 	select {
 	case <-n.done:
 		return nil
-	case <-time.After(stopMax):
-		return n.Kill()
+	case <-time.After(timeout):
+		return errors.Join(fmt.Errorf("%s did not stop within %v and was killed", n.ID, timeout), n.Kill())
 	}
 }
 
@@ -125,14 +130,8 @@ func (n *Node) terminate(within time.Duration) error {
 	if !n.Running() {
 		return nil
 	}
-	n.expect()
-	if err := n.Signal(syscall.SIGTERM); err != nil {
+	if err := n.stop(syscall.SIGTERM, within); err != nil {
 		return err
-	}
-	select {
-	case <-n.done:
-	case <-time.After(within):
-		return errors.Join(fmt.Errorf("%s did not stop within %v and was killed", n.ID, within), n.Kill())
 	}
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
