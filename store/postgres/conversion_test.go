@@ -87,6 +87,21 @@ func TestDatabaseOfVersion10IsProtectedAndConverted(t *testing.T) {
 	checkCopies(t, url)
 }
 
+// A node of version 1.0 reads the layout and then checks the jobs. The migration can commit between the two.
+func TestVersion10ChecksTheJobsAfterTheMigration(t *testing.T) {
+	t.Parallel()
+	url := timescale(t)
+	unsegmented(t, url)
+	if err := Migrate(t.Context(), quiet(), adaptive(url)); err != nil {
+		t.Fatal(err)
+	}
+	const selectBehind = `select coalesce(aggregated_before < now() - $1::interval - interval '1 hour' or sluice_oldest_mark() < now() - $1::interval, false)
+		or exists (select from sluice_unsorted(now() - $1::interval) p where lower(p) >= created) from sluice_layout where name = 'telemetry'`
+	if got := ask[bool](t, url, selectBehind, 3*time.Hour); !slices.Equal(got, []bool{false}) {
+		t.Errorf("the jobs are behind: got %v, want [false]", got)
+	}
+}
+
 func TestConversionThatChangesRowsIsRolledBack(t *testing.T) {
 	t.Parallel()
 	url := native(t)

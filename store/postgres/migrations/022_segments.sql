@@ -28,7 +28,13 @@ create table if not exists sluice_conversions (
 comment on table sluice_conversions is 'Sluice: the chunks that were converted to the layout with segments, and their verified contents.';
 grant select on sluice_conversions to public;
 
-drop function if exists sluice_unsorted, sluice_open_chunks, sluice_sort_chunk, sluice_merge_rows;
+-- Nodes of version 1.0 call this function until they have read the new layout, in which no chunk waits for a sort.
+create or replace function sluice_unsorted(ended timestamptz) returns setof tstzrange
+language sql stable set search_path = {{ .schema }}, pg_temp as $body$
+    select null::tstzrange where false
+$body$;
+
+drop function if exists sluice_open_chunks, sluice_sort_chunk, sluice_merge_rows;
 truncate sluice_sorted_chunks;
 
 -- Lists the chunks of the three hypertables.
