@@ -19,13 +19,18 @@ import (
 // overloadDeadlines bounds that wait, in commit deadlines.
 const overloadDeadlines = 6
 
-// committed takes note of the result of telemetry.
+// committed takes note of the result of telemetry. An overdue publish gets a new deadline for its routing and acknowledgement.
 func (b *Broker) committed(p *publish) {
-	if time.Since(p.at) < b.cfg.CommitDeadline/2 {
+	waited := time.Since(p.at)
+	if waited < b.cfg.CommitDeadline/2 {
 		return
 	}
-	if what, _, _ := judged(&p.result, p.custom); what == answerSuccess {
+	what, _, _ := judged(&p.result, p.custom)
+	if what == answerSuccess {
 		b.lateCommit.Store(int64(time.Since(b.started)))
+	}
+	if what != answerNever && waited >= b.cfg.CommitDeadline {
+		p.overdue = waited
 	}
 }
 
@@ -71,7 +76,7 @@ func (c *conn) sinceLocked(p *publish) time.Time {
 	if c.b.cfg.Progress != nil && answerable && !p.forwardOnly && !p.request && !p.isPersistent() && p.state <= publishSubmitted {
 		progress = c.b.cfg.Progress()
 	}
-	return slices.MaxFunc([]time.Time{p.at, c.b.started.Add(c.rateLocked().held), replayed, progress}, time.Time.Compare)
+	return slices.MaxFunc([]time.Time{p.at.Add(p.overdue), c.b.started.Add(c.rateLocked().held), replayed, progress}, time.Time.Compare)
 }
 
 // unanswerable reports whether only the end of its connection gets p, and those behind it, any further.

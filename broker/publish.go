@@ -28,6 +28,7 @@ type publish struct {
 	delivery *session.Message  // the message for subscribers; nil while it has only a topic and a payload
 	charge   *restraint.Charge // nil unless a rate limit may apply
 	result   telemetry.Result
+	overdue  time.Duration // from receipt to commit if that exceeds the commit deadline, and otherwise 0
 	bytes    int64
 	state    publishState
 	refusal  packets.Code // set if the broker itself refuses it
