@@ -123,9 +123,9 @@ type node struct {
 	meta      *meta.Meta         // what all nodes agree on
 	trace     *trace.Recorder    // the way of recent messages; nil: off
 	tap       *tap.Tap           // copies messages for those who watch
+	intake    *ingest.Intake     // the way into the log
 	host      *shard.Host        // the replicas that live here
 	router    *route.Router      // finds the leader of any shard
-	intake    *ingest.Intake     // the way into the log
 	stops     health.PlannedStops
 	alarms    *health.Alarms   // of this node
 	backend   *backend.Backend // answers the API
@@ -394,6 +394,8 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	if err := n.openAlerts(); err != nil {
 		return nil, err
 	}
+	// The host queries the intake as soon as it is open.
+	n.intake = ingest.NewIntake(n.admission.Refusal, n.trace)
 	earlier := &route.Earlier{} // the router is created after the host, and before its first replica
 	n.host, err = shard.OpenHost(n.logger, n.registry, shard.HostConfig{
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "shards"),
@@ -414,7 +416,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Leading:     n.leading,
 		MemoryRoom:  n.memoryRoom,
 		MemoryQuota: n.memory.Quota,
-		Behind:      func() bool { return n.intake.Behind() },
+		Behind:      n.intake.Behind,
 		Paused:      n.paused, Others: earlier, Earlier: earlier, Resizer: &n.sessions, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
 		Meta: n.meta, Copies: backend.ShardCopies(), RolledBack: n.rolledBack,
@@ -437,7 +439,6 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	if err := n.openFirmware(); err != nil {
 		return n.host.Close, err
 	}
-	n.intake = ingest.NewIntake(n.admission.Refusal, n.trace)
 	ctx, cancel := context.WithCancel(ctx)
 	n.detector.Subscribe(func(e detector.Event) {
 		if e.Down {
