@@ -26,6 +26,9 @@ const (
 	// overtakeStagger separates two replicas that are both ahead of the candidate: the election
 	// of the first ends the wait of the second.
 	overtakeStagger = 60 * time.Millisecond
+	// termWaitMax bounds the wait for raft to store a candidate's term. Raft ignores the term of some requests.
+	termWaitMax   = time.Second
+	termWaitEvery = 2 * time.Millisecond
 )
 
 // Campaign starts an election here at once, without a pre-vote: other voters follow even though
@@ -178,6 +181,9 @@ func (rt *Runtime) leaders(ctx context.Context, lost []*Replica) map[uint32][]st
 // request has made it forget the dead leader, so nothing else would make it campaign for most of a
 // second.
 func (r *Replica) overtake(req raft.RequestVoteRequest) {
+	if !r.awaitTerm(req.Term) {
+		return
+	}
 	if !retry.Wait(r.ctx, overtakeAfter+time.Duration(r.rank(string(req.Addr)))*overtakeStagger) {
 		return
 	}
@@ -186,6 +192,17 @@ func (r *Replica) overtake(req raft.RequestVoteRequest) {
 	}
 	r.logger.Info("overtaking a candidate whose log is behind", "candidate", string(req.Addr), "term", req.Term)
 	r.Campaign()
+}
+
+// awaitTerm reports whether the replica reaches a term soon. Raft announces a request for a vote before it syncs the request's term.
+func (r *Replica) awaitTerm(term uint64) bool {
+	deadline := time.Now().Add(termWaitMax)
+	for r.CurrentTerm() < term {
+		if time.Now().After(deadline) || !retry.Wait(r.ctx, termWaitEvery) {
+			return false
+		}
+	}
+	return true
 }
 
 // aheadOf reports whether this replica's log is the more up-to-date one, as raft compares them.

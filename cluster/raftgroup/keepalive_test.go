@@ -21,6 +21,7 @@ type counted struct {
 	reads atomic.Int64
 	slow  atomic.Bool // writing the term takes seconds
 
+	termTime atomic.Int64 // of a term, in ns
 	syncTime atomic.Int64 // of entries, in ns
 	full     atomic.Bool  // entries are refused after syncTime
 }
@@ -29,6 +30,7 @@ func (l *counted) SetUint64(key []byte, value uint64) error {
 	if l.slow.Load() {
 		time.Sleep(2 * time.Second)
 	}
+	time.Sleep(time.Duration(l.termTime.Load()))
 	return l.InmemStore.SetUint64(key, value)
 }
 

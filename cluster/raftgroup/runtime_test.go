@@ -82,6 +82,34 @@ func TestCandidateThatLagsIsOvertaken(t *testing.T) {
 	})
 }
 
+func TestReplicaWithASlowSyncOvertakes(t *testing.T) {
+	inBubble(t, 3, func(c *testCluster) {
+		old := c.leader()
+		time.Sleep(time.Second) // the requests of the first election must not cause the campaign
+		lagging, ahead := c.others(old)[0], c.others(old)[1]
+		lagging.kill()
+		c.write(3)
+		ahead.cancel()
+		ahead.deaf.Store(true)
+		timeouts := ahead.raft().ReloadableConfig()
+		timeouts.HeartbeatTimeout = time.Hour
+		timeouts.ElectionTimeout = time.Hour
+		if err := ahead.raft().ReloadConfig(timeouts); err != nil {
+			c.t.Fatal(err)
+		}
+		old.kill()
+		lagging.start()
+		lagging.cancel()
+		c.eventually("the survivors are connected", time.Minute, func() bool {
+			return lagging.mux.Connected(ahead.peer) && ahead.mux.Connected(lagging.peer)
+		})
+
+		ahead.log.termTime.Store(int64(500 * time.Millisecond))
+		lagging.raft().Campaign()
+		c.eventually("the replica that is ahead leads", time.Minute, func() bool { return ahead.raft().State() == raft.Leader })
+	})
+}
+
 func TestOnlyWhoIsAheadOvertakes(t *testing.T) {
 	inBubble(t, 3, func(c *testCluster) {
 		c.write(3)
