@@ -59,7 +59,7 @@ func growAndResize(ctx context.Context, r *Run) error {
 
 // resizeAndKill makes one change, and reports whether it has struck in the phase. Nobody tells the cluster to go on.
 func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all bool) (struck bool, err error) {
-	s, err := r.followResize(ctx, meta.Ended)
+	s, err := followResize(ctx, r.nodes(), meta.Ended)
 	if err != nil {
 		return false, err
 	}
@@ -68,10 +68,12 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 	if all {
 		victims = r.everyNode()
 	}
-	if err := r.beginResize(ctx, to); err != nil {
+	// The other nodes learn of a phase up to 100 ms later than the driver, and so can miss a short one.
+	driverFirst := append([]*devcluster.Node{r.Cluster.Nodes()[driver]}, r.nodes()...)
+	if err := beginResize(ctx, driverFirst, to); err != nil {
 		return false, err
 	}
-	s, err = r.followResize(ctx, phase)
+	s, err = followResize(ctx, driverFirst, phase)
 	if err == nil && s.Resize != nil {
 		r.say("%d to %d shards, %s, step %d of %d: kill %v", s.Resize.From, to, phase, s.Resize.Done, s.Resize.Total, victims)
 		r.strikes()
@@ -83,7 +85,7 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 			return true, err
 		}
 		struck = true
-		s, err = r.followResize(ctx, meta.Ended)
+		s, err = followResize(ctx, r.nodes(), meta.Ended)
 	}
 	if err == nil && s.Shards != to {
 		err = fmt.Errorf("there are %d shards, not %d: %s", s.Shards, to, s.Failed)
@@ -93,9 +95,9 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 }
 
 // beginResize asks until it is not refused for a node that is away, or for replicas that move.
-func (r *Run) beginResize(ctx context.Context, to int) (err error) {
+func beginResize(ctx context.Context, nodes []*devcluster.Node, to int) (err error) {
 	for ; ctx.Err() == nil; retry.Wait(ctx, scrapeEvery) {
-		err = anyNode(ctx, r.nodes(), func(ctx context.Context, cl *client.Client) error { return cl.Resize(ctx, to) })
+		err = anyNode(ctx, nodes, func(ctx context.Context, cl *client.Client) error { return cl.Resize(ctx, to) })
 		if !errors.Is(err, api.ErrConflict) {
 			return err
 		}
@@ -104,8 +106,8 @@ func (r *Run) beginResize(ctx context.Context, to int) (err error) {
 }
 
 // followResize waits until the change is in a phase, or has ended.
-func (r *Run) followResize(ctx context.Context, phase meta.Phase) (s api.Sharding, err error) {
-	err = anyNode(ctx, r.nodes(), func(ctx context.Context, cl *client.Client) (err error) {
+func followResize(ctx context.Context, nodes []*devcluster.Node, phase meta.Phase) (s api.Sharding, err error) {
+	err = anyNode(ctx, nodes, func(ctx context.Context, cl *client.Client) (err error) {
 		for ; ; retry.Wait(ctx, phaseLook) {
 			if s, err = cl.Sharding(ctx, 0); err != nil || s.Resize == nil || s.Resize.Phase == string(phase) {
 				return err
@@ -131,8 +133,8 @@ func duringResizes(strike func(context.Context, *Run) error) func(context.Contex
 		changes := 0
 		var err error
 		for ; len(struck) == 0 && err == nil; changes++ {
-			if err = r.beginResize(ctx, shardCounts[changes%len(shardCounts)]); err == nil {
-				_, err = r.followResize(ctx, meta.Ended)
+			if err = beginResize(ctx, r.nodes(), shardCounts[changes%len(shardCounts)]); err == nil {
+				_, err = followResize(ctx, r.nodes(), meta.Ended)
 			}
 			retry.Wait(ctx, time.Duration(2+changes)*time.Second/4) // ever longer, so that the other one gets its work done
 		}
