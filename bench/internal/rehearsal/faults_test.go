@@ -47,9 +47,12 @@ func (r *rehearsal) endure(f fault) {
 		from := time.Now()
 		err := f.inject(ctx)
 		removed := time.Now()
-		err = cmp.Or(err, r.await(r.fleet.online), r.fleet.reach(removed), r.backedUp(removed), r.await(r.healthy))
-		r.journal.explain(episode{f.name, from, time.Now(), f.excuses})
-		return fmt.Sprintf("lasted %.0f s; caught up, backed up and free of alarms %.0f s later", removed.Sub(from).Seconds(), time.Since(removed).Seconds()), err
+		err = cmp.Or(err, r.await(r.fleet.online), r.fleet.reach(removed), r.backedUp(removed))
+		nextRound := removed.Add(r.tierInterval())
+		recovered, alarmErr := r.journal.awaitRecovery(from, nextRound, func() error { return r.await(r.healthy) })
+		r.journal.explain(episode{f.name, from, recovered, f.excuses})
+		detail := fmt.Sprintf("lasted %.0f s; caught up, backed up and free of alarms %.0f s later", removed.Sub(from).Seconds(), recovered.Sub(removed).Seconds())
+		return detail, cmp.Or(err, alarmErr)
 	})
 }
 

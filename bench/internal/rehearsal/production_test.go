@@ -95,12 +95,21 @@ func (p *production) await(attempt func(context.Context) error) error {
 	return await(p.t.Context(), p.patience(), func() error { return attempt(p.t.Context()) })
 }
 
-// nodeEnviron shortens the local retention, so that the tier is at work before the bucket fails.
+// localRetention is short, so that the tier is at work before the bucket fails.
+func (p *production) localRetention() time.Duration {
+	return (p.duration / 30).Truncate(time.Second)
+}
+
+// tierInterval is the pause between two rounds of the tier's maintenance.
+func (p *production) tierInterval() time.Duration {
+	return min(p.localRetention(), 5*time.Minute)
+}
+
 func (p *production) nodeEnviron() []string {
 	return append(p.bucket.Environ(),
 		"SLUICE_CLUSTER_INIT_CLOSED=true",
 		"SLUICE_STORE_RETENTION=730d",
-		fmt.Sprint("SLUICE_STORE_LOCAL_RETENTION=", (p.duration/30).Truncate(time.Second)),
+		fmt.Sprint("SLUICE_STORE_LOCAL_RETENTION=", p.localRetention()),
 		fmt.Sprint("SLUICE_NODE_MEMORY_MIB=", p.memoryMiB()))
 }
 
