@@ -47,10 +47,14 @@ func (r *rehearsal) endure(f fault) {
 		from := time.Now()
 		err := f.inject(ctx)
 		removed := time.Now()
-		err = cmp.Or(err, r.await(r.fleet.online), r.fleet.reach(removed), r.backedUp(removed))
+		err = cmp.Or(err, r.await(r.fleet.online), r.fleet.reach(removed), r.backedUp(removed), r.await(r.healthy))
+		quiet := time.Now()
+		r.journal.explain(episode{f.name, from, quiet, f.excuses})
 		nextRound := removed.Add(r.tierInterval())
 		recovered, alarmErr := r.journal.awaitRecovery(from, nextRound, func() error { return r.await(r.healthy) })
-		r.journal.explain(episode{f.name, from, recovered, f.excuses})
+		if slices.Contains(f.excuses, "tier_failing") && r.journal.saw("tier_failing", quiet) == nil {
+			r.journal.explain(episode{f.name, quiet, recovered, []string{"tier_failing"}})
+		}
 		detail := fmt.Sprintf("lasted %.0f s; caught up, backed up and free of alarms %.0f s later", removed.Sub(from).Seconds(), recovered.Sub(removed).Seconds())
 		return detail, cmp.Or(err, alarmErr)
 	})
