@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/alerts/webhook"
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -37,7 +38,7 @@ type Shards interface {
 
 // Streams are the event streams of this node.
 type Streams interface {
-	Publish(api.EventKind, telemetry.Anomaly)
+	Publish(v1.EventKind, telemetry.Anomaly)
 }
 
 // Subscribers are those of MQTT, on all nodes.
@@ -168,14 +169,14 @@ func (a *Alerts) show(events []anomalies.Event) {
 	}
 }
 
-func kindOf(e *anomalies.Event) api.EventKind {
+func kindOf(e *anomalies.Event) v1.EventKind {
 	switch e.Transition {
 	case anomaly.Updated:
-		return api.EventChanged
+		return v1.EventChanged
 	case anomaly.Closed:
-		return api.EventClosed
+		return v1.EventClosed
 	}
-	return api.EventOpened
+	return v1.EventOpened
 }
 
 // deliver gives an event to the webhook and to subscribers.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/sluice-iot/sluice/alerts/webhook"
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -17,7 +17,7 @@ func (a *Alerts) sends() bool {
 	return a.webhook != nil && (a.deps.Level == nil || a.deps.Level() < feature.Alerting)
 }
 
-func (a *Alerts) send(e anomalies.Event, shown *api.Anomaly) error {
+func (a *Alerts) send(e anomalies.Event, shown *v1.Anomaly) error {
 	b, err := json.Marshal(shown)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -103,7 +104,7 @@ func alertCursor(q *alertquery.Query, a *telemetry.Anomaly) string {
 }
 
 func (p *params) alertPaging(q *alertquery.Query) {
-	q.Limit = p.limit(ReadingsLimitMax)
+	q.Limit = p.limit(v1.ReadingsLimitMax)
 	at := p.position()
 	if at == nil {
 		return

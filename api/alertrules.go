@@ -66,9 +66,9 @@ func (s *Server) unevaluatedRoute(rules AlertRules) {
 		Summary: "List the devices for which a rule cannot be evaluated, by id", DefaultStatus: http.StatusOK,
 		Parameters: append([]*huma.Param{
 			pathParam("name", "rule name"), queryParam("reason", "only devices with this reason", stringSchema()),
-		}, pageParams(ReadingsLimitMax)...),
+		}, pageParams(v1.ReadingsLimitMax)...),
 	}, func(ctx context.Context, p *params) (list v1.UnevaluatedList, err error) {
-		limit := p.limit(ReadingsLimitMax)
+		limit := p.limit(v1.ReadingsLimitMax)
 		q := UnevaluatedQuery{Rule: p.path("name"), Reason: p.query.Get("reason"), Limit: limit + 1}
 		if c := p.query.Get("cursor"); c != "" {
 			if q.After, err = decodeDeviceCursor(c); err != nil {

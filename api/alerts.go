@@ -39,7 +39,7 @@ func (s *Server) alertRoutes() {
 	order := queryParam("order", "time (default) for newest first, or severity for most severe first, which needs open=true", stringSchema())
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "alerts", Method: http.MethodGet, Path: path, Summary: "List open and closed alerts",
-		Parameters: slices.Concat(alertParams(), []*huma.Param{order}, pageParams(ReadingsLimitMax)), DefaultStatus: http.StatusOK,
+		Parameters: slices.Concat(alertParams(), []*huma.Param{order}, pageParams(v1.ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listAlerts)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "alert-summary", Method: http.MethodGet, Path: path + "/summary", Summary: "Count the open alerts",
@@ -96,13 +96,13 @@ func (s *Server) listAlerts(ctx context.Context, p *params) (v1.AlertList, error
 }
 
 // listStoredAnomalies answers /api/v1/anomalies, whose period selects by the time of opening.
-func (s *Server) listStoredAnomalies(ctx context.Context, p *params) (AnomalyList, error) {
+func (s *Server) listStoredAnomalies(ctx context.Context, p *params) (v1.AnomalyList, error) {
 	q := alertquery.All(0)
 	q.Device, q.Source, q.Open = p.device(), p.source(), p.boolean("open")
 	q.OpenedFrom, q.OpenedTo = p.period()
 	p.alertPaging(&q)
 	alerts, err := s.alertPage(ctx, p, q)
-	list := AnomalyList{Anomalies: make([]Anomaly, len(alerts.Alerts)), Next: alerts.Next, Warnings: alerts.Warnings}
+	list := v1.AnomalyList{Anomalies: make([]v1.Anomaly, len(alerts.Alerts)), Next: alerts.Next, Warnings: alerts.Warnings}
 	for i := range alerts.Alerts {
 		list.Anomalies[i] = alerts.Alerts[i].Anomaly
 	}

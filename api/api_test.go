@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -117,12 +118,12 @@ func decode[T any](t *testing.T, r reply) T {
 }
 
 // wantProblem checks the form of RFC 9457 and the words in detail.
-func wantProblem(t *testing.T, r reply, status int, words ...string) api.Problem {
+func wantProblem(t *testing.T, r reply, status int, words ...string) v1.Problem {
 	t.Helper()
-	if r.status != status || r.header.Get("Content-Type") != api.ProblemContentType {
+	if r.status != status || r.header.Get("Content-Type") != v1.ProblemContentType {
 		t.Fatalf("got %d %s %s, want a problem with status %d", r.status, r.header.Get("Content-Type"), r.body, status)
 	}
-	p := decode[api.Problem](t, r)
+	p := decode[v1.Problem](t, r)
 	if p.Status != status || p.Title != http.StatusText(status) {
 		t.Errorf("problem %s does not repeat its status %d", r.body, status)
 	}
@@ -144,8 +145,8 @@ func fill(n *node) {
 		store.Point{Time: 1769181888 * second, Received: 1769181889 * second, Sensor: "temperature", Value: -0.1},
 	)
 	n.cluster.Insert("pump-8", store.Point{Time: second, Received: second, Sensor: "s", Value: 1e21})
-	n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-5-0", Device: "pump-7", Sensor: "temperature", Opened: 1769181887 * second, Severity: 71.5, Cause: "spike", Value: 1e-7, Expected: 21, Low: 20, High: 22})
-	n.cluster.AddAnomaly(api.EventClosed, telemetry.Anomaly{ID: "0-3-0", Device: "pump-8", Sensor: "s", Opened: second, Closed: 2 * second, Severity: 5, Cause: "level"})
+	n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-5-0", Device: "pump-7", Sensor: "temperature", Opened: 1769181887 * second, Severity: 71.5, Cause: "spike", Value: 1e-7, Expected: 21, Low: 20, High: 22})
+	n.cluster.AddAnomaly(v1.EventClosed, telemetry.Anomaly{ID: "0-3-0", Device: "pump-8", Sensor: "s", Opened: second, Closed: 2 * second, Severity: 5, Cause: "level"})
 }
 
 func TestEveryRouteAnswersAsTheContractSays(t *testing.T) {
@@ -196,12 +197,12 @@ func TestQuarantineIsReplayedOrDropped(t *testing.T) {
 	n.do("POST", "/api/v1/telemetry", strings.NewReader("{bad\n"), "Content-Type", "application/x-ndjson")
 	wantProblem(t, n.do("POST", "/api/v1/quarantine/1/replay", nil), 422, "none of the 1 messages")
 	good := `{"device_id":"d","sensors":{"a":1}}`
-	if c := decode[api.Counts](t, n.do("POST", "/api/v1/quarantine/1/replay", strings.NewReader(good), "Content-Type", "application/json")); c.Applied != 1 || c.Received != 1 {
+	if c := decode[v1.Counts](t, n.do("POST", "/api/v1/quarantine/1/replay", strings.NewReader(good), "Content-Type", "application/json")); c.Applied != 1 || c.Received != 1 {
 		t.Errorf("replay: %+v", c)
 	}
 	wantProblem(t, n.do("POST", "/api/v1/quarantine/1/replay", nil), 404, `"1"`)
 	n.do("POST", "/api/v1/telemetry", strings.NewReader("{bad\n"), "Content-Type", "application/x-ndjson")
-	q := decode[api.QuarantineList](t, n.get("/api/v1/quarantine"))
+	q := decode[v1.QuarantineList](t, n.get("/api/v1/quarantine"))
 	if len(q.Quarantine) != 1 || string(q.Quarantine[0].Payload) != "{bad" {
 		t.Fatalf("quarantine: %+v", q)
 	}
@@ -215,14 +216,14 @@ func TestQuarantineIsReplayedOrDropped(t *testing.T) {
 func TestOperatorsActs(t *testing.T) {
 	n := start(t, api.Config{})
 	js := []string{"Content-Type", "application/json"}
-	if r := n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shards":24,"nodes":["n0"]}`), js...); r.status != 200 || decode[api.Status](t, r).ClusterID != "c1" {
+	if r := n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shards":24,"nodes":["n0"]}`), js...); r.status != 200 || decode[v1.Status](t, r).ClusterID != "c1" {
 		t.Errorf("init: %d %s", r.status, r.body)
 	}
 	wantProblem(t, n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shards":24}`), js...), 409, "again")
 	wantProblem(t, n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shards":0}`), js...), 400, "shards is 0")
 	wantProblem(t, n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shards":"many"}`), js...), 422, "body.shards", "integer")
 	wantProblem(t, n.do("POST", "/api/v1/cluster/init", strings.NewReader(`{"shard":1}`), js...), 422, "shard")
-	if r := n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), js...); r.status != 202 || decode[api.ReplicasRequest](t, r).Replicas != 5 {
+	if r := n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), js...); r.status != 202 || decode[v1.ReplicasRequest](t, r).Replicas != 5 {
 		t.Errorf("replicas: %d %s", r.status, r.body)
 	}
 	wantProblem(t, n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":0}`), js...), 400, "0 replicas")
@@ -303,13 +304,13 @@ func TestBackendErrorsBecomeStatuses(t *testing.T) {
 	}{
 		{&api.UnavailableError{Reason: "shard 7 has no leader", RetryAfter: 1500 * time.Millisecond}, 503, "2", "shard 7 has no leader"},
 		{store.ErrUnavailable, 503, "2", "store unavailable"},
-		{api.ErrUnavailable, 503, "2", "retry"},
+		{v1.ErrUnavailable, 503, "2", "retry"},
 		{io.ErrUnexpectedEOF, 500, "", "internal error"},
-		{fmt.Errorf("n1 is alive: stop it first: %w", api.ErrConflict), 409, "", "n1 is alive: stop it first"},
+		{fmt.Errorf("n1 is alive: stop it first: %w", v1.ErrConflict), 409, "", "n1 is alive: stop it first"},
 	} {
 		n.cluster.Hook(apitest.Hooks{Status: func() error { return c.err }})
 		r := n.get("/api/v1/status")
-		if p := wantProblem(t, r, c.status, c.word); errors.Is(c.err, api.ErrConflict) && p.Detail != c.word {
+		if p := wantProblem(t, r, c.status, c.word); errors.Is(c.err, v1.ErrConflict) && p.Detail != c.word {
 			t.Errorf("the status says what kind of error it is, and %q says it again", p.Detail)
 		}
 		if got := r.header.Get("Retry-After"); got != c.after {
@@ -375,7 +376,7 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 		"/api/v1/anomalies/{id}/normal": "post", "/api/v1/anomalies/target": "put", "/api/v1/devices/{id}/maintenance": "put",
 	} {
 		op := string(doc.Paths[path][methods])
-		if op == "" || !strings.Contains(op, api.ProblemContentType) || strings.Contains(op, "ErrorModel") {
+		if op == "" || !strings.Contains(op, v1.ProblemContentType) || strings.Contains(op, "ErrorModel") {
 			t.Errorf("%s %s: %q", methods, path, op)
 		}
 	}

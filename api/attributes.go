@@ -17,6 +17,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/zeebo/xxh3"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -36,7 +37,7 @@ const (
 type Attributes interface {
 	// Attributes reads what a device's attributes are at some moment of the call;
 	// ErrNotFound when the device is not known.
-	Attributes(ctx context.Context, device string) (DeviceAttributes, error)
+	Attributes(ctx context.Context, device string) (v1.DeviceAttributes, error)
 	// PutAttributes replaces a device's attributes, which makes the device when it
 	// is not known. ErrPrecondition when a precondition did not hold, ErrInvalid
 	// for attributes that cannot be stored; after either nothing has changed. An
@@ -167,9 +168,9 @@ func writeAttributes(w http.ResponseWriter, status int, revision uint64, attribu
 // putProblem keeps the words of the backend where they are all that helps.
 func putProblem(err error, device string) error {
 	switch {
-	case errors.Is(err, ErrPrecondition):
+	case errors.Is(err, v1.ErrPrecondition):
 		return newProblem(http.StatusPreconditionFailed, "%v: GET /api/v1/devices/%s/attributes and retry with the returned ETag", err, device)
-	case errors.Is(err, ErrInvalid):
+	case errors.Is(err, v1.ErrInvalid):
 		return newProblem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -55,7 +56,7 @@ func (s *Server) patchAttributes(w http.ResponseWriter, r *http.Request, p *para
 		}
 		warnings, failed := s.reviewLeftGroups(ctx, &put)
 		revision, _, err := s.backend.Attributes.PutAttributes(ctx, put)
-		if errors.Is(err, ErrPrecondition) && attempt < patchAttempts {
+		if errors.Is(err, v1.ErrPrecondition) && attempt < patchAttempts {
 			continue
 		}
 		if err != nil {
@@ -71,7 +72,7 @@ func (s *Server) patchAttributes(w http.ResponseWriter, r *http.Request, p *para
 func (s *Server) patched(ctx context.Context, id string, patch map[string]*string) (AttributesPut, error) {
 	put := AttributesPut{Device: id, Attributes: map[string]string{}}
 	switch old, err := s.backend.Attributes.Attributes(ctx, id); {
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, v1.ErrNotFound):
 		put.NoneMatch = EntityTags{Given: true, Any: true}
 	case err != nil:
 		return put, err

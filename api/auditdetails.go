@@ -16,7 +16,7 @@ import (
 // It returns nil for a type without such fields.
 func auditDetails(body any) map[string]string {
 	switch r := body.(type) {
-	case *TokenRequest:
+	case *v1.TokenRequest:
 		d := map[string]string{"name": r.Name, "role": string(r.Role), "expires": r.Expires}
 		if r.Scope != nil {
 			d["allow"] = strings.Trim(fmt.Sprint(r.Scope.Allow), "[]")
@@ -34,13 +34,13 @@ func auditDetails(body any) map[string]string {
 		return publishDetails(r)
 	case *v1.SecurityRequest:
 		return map[string]string{"anonymous": string(r.Anonymous)}
-	case *ReplicasRequest:
+	case *v1.ReplicasRequest:
 		out := map[string]string{"replicas": strconv.Itoa(r.Replicas)}
 		if r.Force {
 			out["force"] = "true"
 		}
 		return out
-	case *InitRequest:
+	case *v1.InitRequest:
 		return map[string]string{"shards": fmt.Sprint(r.Shards), "replicas": strconv.Itoa(r.Replicas), "nodes": joined(r.Nodes)}
 	case *v1.ConnectorConfig:
 		return connectorDetails(r)
@@ -48,58 +48,58 @@ func auditDetails(body any) map[string]string {
 		return map[string]string{"confirm": strconv.FormatBool(r.Confirm)} // the URL has a password
 	case *v1.ModelTargets:
 		return modelTargetDetails(r)
-	case *LogChange:
+	case *v1.LogChange:
 		return map[string]string{"level": r.Level, "for": r.For, "nodes": joined(r.Nodes)}
-	case *LoginsRequest:
+	case *v1.LoginsRequest:
 		return map[string]string{"mode": r.Mode, "force": strconv.FormatBool(r.Force)}
-	case *AuthorityRequest:
+	case *v1.AuthorityRequest:
 		whose := map[bool]string{true: "made", false: "given"}
 		return map[string]string{"nodes": whose[r.Nodes == nil], "devices": whose[r.Devices == nil]}
-	case *ReplacementRequest:
+	case *v1.ReplacementRequest:
 		out := map[string]string{"step": r.Step}
 		if r.Step == "begin" {
 			maps.Copy(out, auditDetails(&r.AuthorityRequest))
 		}
 		return out
-	case *InvitationRequest:
+	case *v1.InvitationRequest:
 		return map[string]string{"node": string(r.Node), "expires": r.Expires}
-	case *ClaimRequest:
+	case *v1.ClaimRequest:
 		return map[string]string{"name": r.Name, "template": r.Template, "expires": r.Expires, "devices": strconv.FormatUint(r.Devices, 10), "again": strconv.FormatBool(r.Again)}
-	case *RegisterRequest:
+	case *v1.RegisterRequest:
 		devices := make([]string, len(r.Devices))
 		for i := range r.Devices {
 			devices[i] = r.Devices[i].Device
 		}
 		return map[string]string{"devices": strings.Join(devices, " ")}
-	case *DeviceAuthorityRequest:
+	case *v1.DeviceAuthorityRequest:
 		return map[string]string{"name": r.Name, "device": r.Device, "template": r.Template}
 	case *v1.DashboardRequest:
 		return map[string]string{"panels": strconv.Itoa(len(r.Panels))}
-	case *AuditLimits:
+	case *v1.AuditLimits:
 		return map[string]string{"mib": strconv.FormatInt(r.MiB, 10), "age": r.Age}
-	case *FirmwareKey:
+	case *v1.FirmwareKey:
 		out := map[string]string{"name": r.Name}
 		if key, err := firmware.ParsePublicKey([]byte(r.PEM)); err == nil { // and no private one, sent by mistake
 			out["public_key"] = base64.StdEncoding.EncodeToString(key)
 		}
 		return out
-	case *MembersRequest:
+	case *v1.MembersRequest:
 		return map[string]string{"count": strconv.Itoa(len(r.Devices)), "devices": strings.Join(r.Devices, " ")}
-	case *StateRequest:
+	case *v1.StateRequest:
 		return map[string]string{"state": r.State, "reason": r.Reason}
-	case *StatesRequest:
-		out := auditDetails(&MembersRequest{Devices: r.Devices})
+	case *v1.StatesRequest:
+		out := auditDetails(&v1.MembersRequest{Devices: r.Devices})
 		out["state"], out["reason"] = r.State, r.Reason
 		return out
-	case *HealthRuleRequest:
+	case *v1.HealthRuleRequest:
 		return ruleDetails(r)
 	case *v1.RuleDefinition:
 		return definitionDetails(r)
-	case *ResizeRequest:
+	case *v1.ResizeRequest:
 		return map[string]string{"shards": strconv.Itoa(r.Shards)}
 	case *RolloutRequest:
 		return map[string]string{"id": r.ID, "firmware": r.Model + "/" + r.Version, "stages": strings.Join(r.Stages, ","), "targets": fmt.Sprintf("%.200s", r.Targets.String())}
-	case *LeaveRequest:
+	case *v1.LeaveRequest:
 		return map[string]string{"nodes": joined(r.Nodes)}
 	}
 	return siteDetails(body)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/audit/chain"
@@ -18,12 +19,12 @@ import (
 // AuditLog is what the cluster keeps of who did what.
 type AuditLog interface {
 	// AuditLines passes records to each, as lines of JSON.
-	AuditLines(ctx context.Context, s audit.Selection, each func(line []byte) error) error
+	AuditLines(ctx context.Context, s chain.Selection, each func(line []byte) error) error
 	// VerifyAudit has all replicas compute the chains again, up to a position: the newest record where it names none.
-	VerifyAudit(ctx context.Context, upTo audit.Position) (AuditCheck, error)
+	VerifyAudit(ctx context.Context, upTo chain.Position) (v1.AuditCheck, error)
 	// AuditLimits say how much is kept, and SetAuditLimits changes that.
-	AuditLimits(ctx context.Context) (AuditLimits, error)
-	SetAuditLimits(ctx context.Context, l AuditLimits) error
+	AuditLimits(ctx context.Context) (v1.AuditLimits, error)
+	SetAuditLimits(ctx context.Context, l v1.AuditLimits) error
 }
 
 func (s *Server) auditRoutes(mux *http.ServeMux) {
@@ -46,28 +47,30 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 		OperationID: "check-audit", Method: http.MethodGet, Path: path + "/check", Summary: "Verify the audit log's hash chain on all replicas",
 		Parameters:    []*huma.Param{queryParam("at", "records whose hashes to return, such as acts:812,refusals:95; default: the newest", stringSchema())},
 		DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (AuditCheck, error) {
+	}, func(ctx context.Context, p *params) (v1.AuditCheck, error) {
 		at, err := audit.ParsePosition(p.query.Get("at"))
 		if err != nil {
-			return AuditCheck{}, invalid("%v", err)
+			return v1.AuditCheck{}, invalid("%v", err)
 		}
 		out, err := s.backend.AuditLog.VerifyAudit(ctx, at)
 		out.Logs, out.Replicas = notNil(out.Logs), notNil(out.Replicas)
 		return out, err
 	})
 	register(s, auth.Admin, huma.Operation{OperationID: "audit-limits", Method: http.MethodGet, Path: path + "/limits", Summary: "Get audit log retention limits", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (AuditLimits, error) { return s.backend.AuditLog.AuditLimits(ctx) })
+		func(ctx context.Context, _ *params) (v1.AuditLimits, error) {
+			return s.backend.AuditLog.AuditLimits(ctx)
+		})
 	receive(s, auth.Admin, huma.Operation{OperationID: "set-audit-limits", Method: http.MethodPut, Path: path + "/limits", Summary: "Set audit log retention limits", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, l *AuditLimits) (AuditLimits, error) {
+		func(ctx context.Context, l *v1.AuditLimits) (v1.AuditLimits, error) {
 			if err := s.backend.AuditLog.SetAuditLimits(ctx, *l); err != nil {
-				return AuditLimits{}, err
+				return v1.AuditLimits{}, err
 			}
 			return s.backend.AuditLog.AuditLimits(ctx)
 		})
 }
 
 func (s *Server) getAudit(w http.ResponseWriter, r *http.Request, p *params) error {
-	q := audit.Selection{Log: p.query.Get("log"), Who: p.query.Get("who"), Action: p.query.Get("action")}
+	q := chain.Selection{Log: p.query.Get("log"), Who: p.query.Get("who"), Action: p.query.Get("action")}
 	if _, ok := chain.LogOf(q.Log); !ok && q.Log != "" {
 		p.problem("invalid log %q: use acts, devices or refusals", q.Log)
 	}

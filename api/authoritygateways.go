@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // gatewaysNamed bounds the IDs in a refusal.
@@ -16,7 +18,7 @@ type SiteTrust interface {
 }
 
 // checkGateways refuses to switch the CA while that would lock gateways out.
-func (s *Server) checkGateways(ctx context.Context, req *ReplacementRequest) error {
+func (s *Server) checkGateways(ctx context.Context, req *v1.ReplacementRequest) error {
 	sites := s.backend.Abilities.SiteTrust
 	if sites == nil || req.Step != "switch" || req.Force {
 		return nil
@@ -29,5 +31,5 @@ func (s *Server) checkGateways(ctx context.Context, req *ReplacementRequest) err
 		return nil
 	}
 	return fmt.Errorf("gateways that have been offline since begin, and would have to enroll again: %d (%s): wait for them, or add --force: %w",
-		len(away), strings.Join(away[:min(len(away), gatewaysNamed)], ", "), ErrConflict)
+		len(away), strings.Join(away[:min(len(away), gatewaysNamed)], ", "), v1.ErrConflict)
 }

@@ -136,15 +136,15 @@ type Cluster interface {
 	ClusterID() string
 	// Status describes nodes and shards as this node knows them. It answers
 	// without a quorum too: what is not known is left empty.
-	Status(ctx context.Context) (Status, error)
+	Status(ctx context.Context) (v1.Status, error)
 	// Ledger adds up all shards. An UnavailableError says that one did not answer.
-	Ledger(ctx context.Context) (Ledger, error)
+	Ledger(ctx context.Context) (v1.Ledger, error)
 	// Ready is nil when every shard this node can see has a leader and the node
 	// can take publishes; otherwise its text says what is missing.
 	Ready(ctx context.Context) error
 	// Init bootstraps the cluster, once in its life; ErrConflict afterwards,
 	// ErrInvalid for a request that cannot be carried out.
-	Init(ctx context.Context, req InitRequest) error
+	Init(ctx context.Context, req v1.InitRequest) error
 	// SetReplicas changes how many copies of every shard are wanted, and returns when that
 	// is recorded; the copies follow. ErrInvalid for a number out of range, ErrConflict
 	// while nodes of an earlier version are registered.
@@ -176,9 +176,9 @@ type Reader interface {
 	Await(ctx context.Context, device string, writes []telemetry.Write) error
 	// Devices lists devices in ascending byte order of their ids, see DeviceQuery.
 	// Anomalies may be left empty, and Latest unless it is asked for.
-	Devices(ctx context.Context, q DeviceQuery) ([]Device, error)
+	Devices(ctx context.Context, q DeviceQuery) ([]v1.Device, error)
 	// Device describes one device in full; ErrNotFound when it is not known.
-	Device(ctx context.Context, id string) (Device, error)
+	Device(ctx context.Context, id string) (v1.Device, error)
 	// Anomalies answers newest first, see AnomalyQuery.
 	Anomalies(ctx context.Context, q AnomalyQuery) ([]telemetry.Anomaly, error)
 }
@@ -238,7 +238,7 @@ func (q *AnomalyQuery) Matches(a *telemetry.Anomaly) bool {
 // Quarantine lists and settles what could not be parsed.
 type Quarantine interface {
 	// Quarantined answers newest first, see QuarantineQuery.
-	Quarantined(ctx context.Context, q QuarantineQuery) ([]Quarantined, error)
+	Quarantined(ctx context.Context, q QuarantineQuery) ([]v1.Quarantined, error)
 	// ReplayQuarantine publishes a quarantined message again, with payload in
 	// place of its own unless payload is nil. It leaves the quarantine only when
 	// the result holds no quarantined, refused or unknown message.
@@ -262,7 +262,7 @@ type QuarantineQuery struct {
 }
 
 // Matches reports whether a quarantined message belongs to the answer.
-func (q *QuarantineQuery) Matches(m *Quarantined) bool {
+func (q *QuarantineQuery) Matches(m *v1.Quarantined) bool {
 	if !strings.Contains(m.Reason, q.Reason) || q.Waiting && !quarantine.IsWaitingOn(m.Topic, m.Reason) {
 		return false
 	}
@@ -285,6 +285,6 @@ type Events interface {
 // node that sends it.
 type Event struct {
 	ID      string
-	Kind    EventKind
+	Kind    v1.EventKind
 	Anomaly telemetry.Anomaly // zero for EventGap
 }

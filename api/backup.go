@@ -15,7 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -26,7 +26,7 @@ type Backups interface {
 	Describe(ctx context.Context, known uint64) (transfer.Description, error)
 	ReadLog(context.Context, transfer.LogRequest) (transfer.Log, error)
 	ReadSnapshot(context.Context, transfer.Source, io.Writer) error
-	ReadFiles(context.Context, transfer.Source, parquet.Range, io.Writer) error
+	ReadFiles(context.Context, transfer.Source, store.Range, io.Writer) error
 	ReadFirmware(ctx context.Context, sha256 string, w io.Writer) error
 
 	// BeginRestore creates a cluster that waits for FinishRestore. All of these can be repeated.
@@ -154,7 +154,7 @@ func readingBackups(b Backups) []backupRoute {
 			}},
 		{"backup-files", http.MethodGet, "backup/shards/{shard}/files", "Read files of the embedded store", []string{"cluster", "from", "to"},
 			func(w http.ResponseWriter, r *http.Request, p *params) (any, error) {
-				want := parquet.Range{From: p.index("from"), To: p.index("to")}
+				want := store.Range{From: p.index("from"), To: p.index("to")}
 				return checked(p, source(p), func(of transfer.Source) (any, error) { return nil, b.ReadFiles(r.Context(), of, want, w) })
 			}},
 		{"backup-firmware", http.MethodGet, "backup/firmware/{sha256}", "Read a firmware file", nil,

@@ -15,6 +15,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -49,7 +50,7 @@ func TestConcurrentBucketQueriesWithTinyStepsAreBounded(t *testing.T) {
 // chattyReader gives the device chatty 300 further attributes.
 type chattyReader struct{ api.Reader }
 
-func (r chattyReader) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device, error) {
+func (r chattyReader) Devices(ctx context.Context, q api.DeviceQuery) ([]v1.Device, error) {
 	found, err := r.Reader.Devices(ctx, q)
 	for i := range found {
 		found[i].Attributes = map[string]string{"site": "oslo"}

@@ -43,7 +43,7 @@ func ByCalendar(step, zone string) bool {
 
 // aggregates reads agg.
 func (p *params) aggregates() []aggregate.Func {
-	funcs, err := aggregate.ParseFuncs(cmp.Or(p.query.Get("agg"), strings.Join(Aggregates(), ",")))
+	funcs, err := aggregate.ParseFuncs(cmp.Or(p.query.Get("agg"), strings.Join(v1.Aggregates(), ",")))
 	if err != nil {
 		p.problem("%v", err)
 	}
@@ -64,7 +64,7 @@ func (p *params) buckets(sel selection, device string) *bucketsQuery {
 	q.Sensors = p.sensors()
 	q.Funcs = p.aggregates()
 	q.From, q.To = p.period()
-	q.Limit = p.limit(ReadingsLimitMax)
+	q.Limit = p.limit(v1.ReadingsLimitMax)
 	p.step(q)
 	p.gaps(q)
 	p.grouping(q)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -26,7 +27,7 @@ func TestReadingsComeInBuckets(t *testing.T) {
 	n := start(t, api.Config{})
 	minutes(n)
 	path := "/api/v1/devices/pump-7/readings?step=1m"
-	list := decode[api.BucketList](t, n.get(path+"&sensor=temperature&agg=avg,min,max,last,count&limit=2"))
+	list := decode[v1.BucketList](t, n.get(path+"&sensor=temperature&agg=avg,min,max,last,count&limit=2"))
 	if len(list.Buckets) != 2 || list.Next == "" {
 		t.Fatalf("got %+v", list)
 	}
@@ -36,7 +37,7 @@ func TestReadingsComeInBuckets(t *testing.T) {
 	}
 	var all []string
 	for cursor := ""; ; {
-		page := decode[api.BucketList](t, n.get(path+"&agg=count&limit=3&cursor="+cursor))
+		page := decode[v1.BucketList](t, n.get(path+"&agg=count&limit=3&cursor="+cursor))
 		for _, b := range page.Buckets {
 			if b.Avg != nil || b.Count == nil {
 				t.Errorf("figures that were not asked for: %+v", b)
@@ -81,10 +82,10 @@ func TestTheLatestComeFirstWhenAsked(t *testing.T) {
 	n := start(t, api.Config{})
 	minutes(n)
 	path := "/api/v1/devices/pump-7/readings?sensor=temperature&limit=7"
-	var up, down []api.Reading
+	var up, down []v1.Reading
 	for _, order := range []string{"asc", "desc"} {
 		for cursor := ""; ; {
-			page := decode[api.ReadingList](t, n.get(path+"&order="+order+"&cursor="+cursor))
+			page := decode[v1.ReadingList](t, n.get(path+"&order="+order+"&cursor="+cursor))
 			if order == "asc" {
 				up = append(up, page.Readings...)
 			} else {

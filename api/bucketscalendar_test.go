@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -126,7 +127,7 @@ func TestCalendarBucketsEqualTheirReadings(t *testing.T) {
 		slices.Sort(keys)
 		q := client.ReadingsQuery{Devices: ids, From: from, To: to, Calendar: step, TimeZone: name, Page: rapid.IntRange(1, 9).Draw(t, "page")}
 		i := 0
-		check := func(device string, b *api.Bucket) {
+		check := func(device string, b *v1.Bucket) {
 			begin := b.Time.Time().In(zone)
 			key := device + begin.Format(" 2006-01-02 ") + b.Sensor
 			if i >= len(keys) || key != keys[i] {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -45,7 +46,7 @@ func TestStateLastsUntilNow(t *testing.T) {
 	from := time.Now().Add(-time.Hour).Truncate(time.Second)
 	n.cluster.InsertSeries("door", "open", from.Add(-time.Hour).UnixMicro(), true)
 	for _, to := range []string{"", "2200-01-01"} {
-		list := decode[api.BucketList](t, n.get("/api/v1/devices/door/readings?step=all&agg=duration:on&from="+from.UTC().Format(time.RFC3339)+"&to="+to))
+		list := decode[v1.BucketList](t, n.get("/api/v1/devices/door/readings?step=all&agg=duration:on&from="+from.UTC().Format(time.RFC3339)+"&to="+to))
 		if got, _ := list.Buckets[0].Figure("duration:on"); got < 3600 || got > time.Since(from).Seconds() {
 			t.Errorf("to=%s: the door was open for %v s of the last hour", to, got)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
@@ -59,10 +60,10 @@ func (r readerShard) Select(ctx context.Context, s aggregate.Selection, after st
 	return nil, invalid("by, top and bottom are limited to %d devices until all nodes are upgraded: narrow the selection with where", fallbackDevicesMax)
 }
 
-func (r readerShard) each(ctx context.Context, ids []string, visit func(int, *Device)) error {
+func (r readerShard) each(ctx context.Context, ids []string, visit func(int, *v1.Device)) error {
 	for i, id := range ids {
 		d, err := r.reader.Device(ctx, id)
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		if err != nil && !errors.Is(err, v1.ErrNotFound) {
 			return err
 		}
 		visit(i, &d)
@@ -71,7 +72,7 @@ func (r readerShard) each(ctx context.Context, ids []string, visit func(int, *De
 }
 
 func (r readerShard) Sensors(ctx context.Context, ids []string, visit func(int, []string, []string, bool)) error {
-	return r.each(ctx, ids, func(i int, d *Device) {
+	return r.each(ctx, ids, func(i int, d *v1.Device) {
 		var names []string
 		for _, reading := range slices.Concat(d.Latest, d.States) {
 			names = append(names, reading.Sensor)
@@ -87,7 +88,7 @@ func (r readerShard) Attributes(ctx context.Context, ids, names []string, histor
 		return invalid("the attribute history is not recorded yet: %s", feature.Remedy)
 	}
 	values := make([]string, len(names))
-	return r.each(ctx, ids, func(i int, d *Device) {
+	return r.each(ctx, ids, func(i int, d *v1.Device) {
 		for n, name := range names {
 			if values[n] = d.Attributes[name]; name == telemetry.FleetGroup && d.Health != nil {
 				values[n] = strings.Join(d.Health.Groups, ",")
@@ -98,7 +99,7 @@ func (r readerShard) Attributes(ctx context.Context, ids, names []string, histor
 }
 
 func noneIfUnknown[T any](rows []T, err error) ([]T, error) {
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return nil, nil
 	}
 	return rows, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -15,9 +16,9 @@ import (
 type Clients interface {
 	// Clients answers in ascending byte order of the client ids, see ClientQuery. ErrInvalid
 	// for a question that makes no sense.
-	Clients(ctx context.Context, q ClientQuery) ([]MQTTClient, error)
+	Clients(ctx context.Context, q ClientQuery) ([]v1.MQTTClient, error)
 	// Client is one of them with its subscriptions and its will; ErrNotFound when it has no session.
-	Client(ctx context.Context, id string) (MQTTClient, error)
+	Client(ctx context.Context, id string) (v1.MQTTClient, error)
 	// Disconnect closes the connection of a client, and reports whether it had one. With end its session ends
 	// too, as by a clean start; ErrNotFound when it has none.
 	Disconnect(ctx context.Context, id string, end bool) (connected bool, err error)
@@ -55,19 +56,19 @@ func (s *Server) clientRoutes() {
 			queryParam("contains", "client id substring", stringSchema()),
 			queryParam("address", "filter connected clients by address, such as 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16", stringSchema()),
 			queryParam("protocol", "filter connected clients by MQTT version: 3.1, 3.1.1 or 5", &huma.Schema{Type: huma.TypeString, Enum: []any{"3.1", "3.1.1", "5"}}),
-		}, pageParams(ClientsLimitMax)), DefaultStatus: http.StatusOK,
+		}, pageParams(v1.ClientsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listClients)
 	one := []*huma.Param{pathParam("id", "URL-encoded client id")}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "client", Method: http.MethodGet, Path: "/api/v1/clients/{id}", Summary: "Get an MQTT client with its subscriptions and will",
 		Parameters: one, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (MQTTClient, error) {
+	}, func(ctx context.Context, p *params) (v1.MQTTClient, error) {
 		return s.backend.Clients.Client(ctx, p.path("id"))
 	})
-	disconnect := func(end bool) func(context.Context, *params) (Disconnected, error) {
-		return func(ctx context.Context, p *params) (Disconnected, error) {
+	disconnect := func(end bool) func(context.Context, *params) (v1.Disconnected, error) {
+		return func(ctx context.Context, p *params) (v1.Disconnected, error) {
 			was, err := s.backend.Clients.Disconnect(ctx, p.path("id"), end)
-			return Disconnected{ID: p.path("id"), Connected: was, Ended: end}, err
+			return v1.Disconnected{ID: p.path("id"), Connected: was, Ended: end}, err
 		}
 	}
 	register(s, auth.Operator, huma.Operation{
@@ -80,7 +81,7 @@ func (s *Server) clientRoutes() {
 	}, disconnect(true))
 }
 
-func (s *Server) listClients(ctx context.Context, p *params) (list MQTTClientList, err error) {
+func (s *Server) listClients(ctx context.Context, p *params) (list v1.MQTTClientList, err error) {
 	v := p.query
 	q := ClientQuery{Prefix: v.Get("prefix"), Contains: v.Get("contains"), Connected: p.boolean("connected"), Durable: p.boolean("durable"),
 		Node: telemetry.NodeID(v.Get("node")), Address: v.Get("address"), Protocol: v.Get("protocol")}
@@ -90,9 +91,9 @@ func (s *Server) listClients(ctx context.Context, p *params) (list MQTTClientLis
 	if (q.Address != "" || q.Protocol != "") && q.Connected != nil && !*q.Connected {
 		p.problem("address and protocol apply only to connected clients: omit connected=false")
 	}
-	limit := p.limit(ClientsLimitMax)
+	limit := p.limit(v1.ClientsLimitMax)
 	if q.IDs = slices.Compact(slices.Sorted(slices.Values(v["id"]))); q.IDs != nil {
-		limit = DevicesMax
+		limit = v1.DevicesMax
 		if len(v) > 1 || len(q.IDs) > limit {
 			p.problem("id can be given up to %d times, and only without other parameters", limit)
 		}
@@ -105,7 +106,7 @@ func (s *Server) listClients(ctx context.Context, p *params) (list MQTTClientLis
 		}
 		q.After = string(after)
 	}
-	list.Clients, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Clients.Clients, func(c *MQTTClient) string {
+	list.Clients, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Clients.Clients, func(c *v1.MQTTClient) string {
 		return sealCursor(cursorClient, "", []byte(c.ID))
 	})
 	return list, err

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -43,7 +44,7 @@ func (n *node) latest(device, sensor string) float64 {
 	if r.status != 200 {
 		return math.NaN()
 	}
-	for _, l := range decode[api.Device](n.t, r).Latest {
+	for _, l := range decode[v1.Device](n.t, r).Latest {
 		if l.Sensor == sensor {
 			return float64(l.Value)
 		}
@@ -77,7 +78,7 @@ func TestRecordedClientsAreUnderstood(t *testing.T) {
 			if got := n.latest(c.device, c.sensor); got != c.value {
 				t.Errorf("%s of %s is %v, want %v: %s", c.sensor, c.device, got, c.value, n.get("/api/v1/devices/"+c.device).body)
 			}
-			ledger := decode[api.Ledger](t, n.get("/api/v1/ledger")).Totals
+			ledger := decode[v1.Ledger](t, n.get("/api/v1/ledger")).Totals
 			if timeless := c.name == "influx-node"; ledger.Applied == 0 || ledger.Quarantined > 0 || !timeless && ledger.Applied != ledger.Duplicate {
 				t.Errorf("ledger after a repeat: %+v", ledger)
 			}

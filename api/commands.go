@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/targets"
@@ -66,7 +67,7 @@ func (s *Server) commandRoutes() {
 	wait := queryParam("wait", "wait up to this long for the command to finish, such as 10s; at most 50s", stringSchema())
 	force := queryParam("force", "also cancel a command that was already sent; it is not resent, but the device may still execute it", &huma.Schema{Type: huma.TypeBoolean})
 	key := &huma.Param{Name: "Idempotency-Key", In: "header", Description: "used to derive the command id if none is given", Schema: stringSchema()}
-	listing := append(pageParams(CommandsLimitMax), queryParam("status", "comma-separated statuses; open matches all unfinished commands", stringSchema()))
+	listing := append(pageParams(v1.CommandsLimitMax), queryParam("status", "comma-separated statuses; open matches all unfinished commands", stringSchema()))
 
 	sending(s, huma.Operation{
 		OperationID: "send-command", Method: http.MethodPost, Path: one, Summary: "Send a command to a device, queuing it while the device is offline",
@@ -79,13 +80,13 @@ func (s *Server) commandRoutes() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device-commands", Method: http.MethodGet, Path: one, Summary: "List a device's commands in the order sent",
 		Parameters: append(slices.Clone(listing), device), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (CommandList, error) {
+	}, func(ctx context.Context, p *params) (v1.CommandList, error) {
 		return s.listCommands(ctx, p, commands.Selection{Device: p.pathDevice()})
 	})
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "commands", Method: http.MethodGet, Path: all, Summary: "List commands by device; status=waiting selects commands queued for offline devices",
 		Parameters: append(slices.Clone(listing), deviceParam(), queryParam("command", "filter by command id", stringSchema())), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (CommandList, error) {
+	}, func(ctx context.Context, p *params) (v1.CommandList, error) {
 		q := commands.Selection{Device: p.device()}
 		if id := p.query.Get("command"); id != "" {
 			q.ID = p.commandID(id)
@@ -95,20 +96,20 @@ func (s *Server) commandRoutes() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "Get a command with its status and result",
 		Parameters: []*huma.Param{device, command, wait}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (Command, error) {
+	}, func(ctx context.Context, p *params) (v1.Command, error) {
 		dev, id, wait := p.pathDevice(), p.commandID(p.path("command")), p.commandWait()
 		if err := p.err(); err != nil {
-			return Command{}, err
+			return v1.Command{}, err
 		}
 		return s.awaitCommand(ctx, dev, id, wait)
 	})
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "fleet-command", Method: http.MethodGet, Path: all + "/{command}", Summary: "Get a command's progress across devices",
 		Parameters: []*huma.Param{command, wait}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (FleetCommand, error) {
+	}, func(ctx context.Context, p *params) (v1.FleetCommand, error) {
 		id, wait := p.commandID(p.path("command")), p.commandWait()
 		if err := p.err(); err != nil {
-			return FleetCommand{}, err
+			return v1.FleetCommand{}, err
 		}
 		return s.knownFleetCommand(ctx, id, wait)
 	})
@@ -119,13 +120,13 @@ func (s *Server) commandRoutes() {
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "cancel-fleet-command", Method: http.MethodPost, Path: all + "/{command}/cancel", Summary: "Cancel a command on all devices where it is still queued",
 		Parameters: []*huma.Param{command, force}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (FleetCommand, error) {
+	}, func(ctx context.Context, p *params) (v1.FleetCommand, error) {
 		id, force := p.commandID(p.path("command")), p.boolean("force")
 		if err := p.err(); err != nil {
-			return FleetCommand{}, err
+			return v1.FleetCommand{}, err
 		}
 		if err := s.backend.Commands.CancelAll(ctx, id, force != nil && *force); err != nil {
-			return FleetCommand{}, err
+			return v1.FleetCommand{}, err
 		}
 		return s.knownFleetCommand(ctx, id, 0)
 	})
@@ -165,14 +166,14 @@ func (p *params) commandWait() time.Duration {
 		return 0
 	}
 	wait, err := duration.Parse(text)
-	if err != nil || wait < 0 || wait > CommandWaitMax {
-		p.problem("invalid wait %q: use 0s to %v, and poll again if the command is still open", text, CommandWaitMax)
+	if err != nil || wait < 0 || wait > v1.CommandWaitMax {
+		p.problem("invalid wait %q: use 0s to %v, and poll again if the command is still open", text, v1.CommandWaitMax)
 	}
 	return wait
 }
 
 // refusedCommand says why a device has not got a command.
-func refusedCommand(o commands.Outcome, device, id string) *Problem {
+func refusedCommand(o commands.Outcome, device, id string) *v1.Problem {
 	switch o {
 	case commands.Different:
 		return newProblem(http.StatusConflict, "device %s already has a different command with id %s: use a new id, or resend the identical command", device, id)
@@ -197,7 +198,7 @@ func uncertain(err error, id string) error {
 	return &UnavailableError{Reason: fmt.Sprintf("command %s may have been created; retrying with the same id does not create a duplicate", id), Err: err}
 }
 
-func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) (out Command, created bool, _ error) {
+func (s *Server) sendCommand(ctx context.Context, p *params, r *v1.CommandRequest) (out v1.Command, created bool, _ error) {
 	dev, wait := p.pathDevice(), p.commandWait()
 	spec, timeout := commandSpec(r, p)
 	if err := p.err(); err != nil {
@@ -221,11 +222,11 @@ func (s *Server) sendCommand(ctx context.Context, p *params, r *CommandRequest) 
 	return out, outcome != commands.Repeated, nil
 }
 
-func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *FleetCommandRequest) (out SentFleetCommand, created bool, _ error) {
+func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *v1.FleetCommandRequest) (out v1.SentFleetCommand, created bool, _ error) {
 	wait := p.commandWait()
 	spec, timeout := commandSpec(&r.CommandRequest, p)
 	if err := r.Targets.Check(); err != nil {
-		p.problem("targets: %s", withoutKind(err, ErrInvalid))
+		p.problem("targets: %s", withoutKind(err, v1.ErrInvalid))
 	}
 	if err := p.err(); err != nil {
 		return out, false, err
@@ -270,7 +271,7 @@ func noCommand(device, id string) error {
 	return newProblem(http.StatusNotFound, "device %s has no command %s; finished commands are kept for %.0f days", device, id, commands.KeepFor.Hours()/24)
 }
 
-func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.Duration) (out Command, err error) {
+func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.Duration) (out v1.Command, err error) {
 	err = s.poll(ctx, wait, func() (bool, error) {
 		list, err := s.backend.Commands.List(ctx, commands.Selection{Device: device, ID: id, Limit: 1})
 		switch {
@@ -285,7 +286,7 @@ func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.
 	return out, err
 }
 
-func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Duration) (out FleetCommand, err error) {
+func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Duration) (out v1.FleetCommand, err error) {
 	err = s.poll(ctx, wait, func() (bool, error) {
 		counts, final, err := s.countCommands(ctx, id)
 		out = describeFleetCommand(id, &counts)
@@ -295,7 +296,7 @@ func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Dur
 	return out, err
 }
 
-func (s *Server) knownFleetCommand(ctx context.Context, id string, wait time.Duration) (FleetCommand, error) {
+func (s *Server) knownFleetCommand(ctx context.Context, id string, wait time.Duration) (v1.FleetCommand, error) {
 	out, err := s.awaitFleetCommand(ctx, id, wait)
 	if err == nil && out.Devices == 0 {
 		err = newProblem(http.StatusNotFound, "command %s not found on any device; finished commands are kept for %.0f days", id, commands.KeepFor.Hours()/24)
@@ -303,26 +304,26 @@ func (s *Server) knownFleetCommand(ctx context.Context, id string, wait time.Dur
 	return out, err
 }
 
-func (s *Server) cancelCommand(ctx context.Context, p *params) (Command, error) {
+func (s *Server) cancelCommand(ctx context.Context, p *params) (v1.Command, error) {
 	dev, id, force := p.pathDevice(), p.commandID(p.path("command")), p.boolean("force")
 	if err := p.err(); err != nil {
-		return Command{}, err
+		return v1.Command{}, err
 	}
 	c, err := s.backend.Commands.Cancel(ctx, dev, id, force != nil && *force)
 	switch {
 	case err != nil:
-		return Command{}, err
+		return v1.Command{}, err
 	case c == nil:
-		return Command{}, noCommand(dev, id)
+		return v1.Command{}, noCommand(dev, id)
 	case c.Status == commands.Canceled:
 		return describeCommand(c), nil
 	case c.Ended():
-		return Command{}, newProblem(http.StatusConflict, "command %s already finished with status %s: nothing to cancel", id, c.Status)
+		return v1.Command{}, newProblem(http.StatusConflict, "command %s already finished with status %s: nothing to cancel", id, c.Status)
 	}
-	return Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be recalled: force cancels it in the cluster, but the device may still execute it", id, c.Status)
+	return v1.Command{}, newProblem(http.StatusConflict, "command %s is %s and cannot be recalled: force cancels it in the cluster, but the device may still execute it", id, c.Status)
 }
 
-func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selection) (list CommandList, _ error) {
+func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selection) (list v1.CommandList, _ error) {
 	for name := range strings.FieldsFuncSeq(p.query.Get("status"), func(c rune) bool { return c == ',' }) {
 		if status, ok := commands.ParseStatus(name); ok {
 			q.Statuses |= 1 << status
@@ -338,12 +339,12 @@ func (s *Server) listCommands(ctx context.Context, p *params, q commands.Selecti
 			q.AfterSeq, q.AfterDevice = binary.LittleEndian.Uint64(b), string(b[8:])
 		}
 	}
-	limit := p.limit(CommandsLimitMax)
+	limit := p.limit(v1.CommandsLimitMax)
 	q.Limit = limit + 1
 	found, next, err := listed(ctx, s, p, limit, q, s.backend.Commands.List, func(c **commands.Command) string {
 		return sealCursor(cursorCommand, scope, append(binary.LittleEndian.AppendUint64(nil, (*c).Seq), (*c).Device...))
 	})
-	list.Commands, list.Next = make([]Command, len(found)), next
+	list.Commands, list.Next = make([]v1.Command, len(found)), next
 	for i, c := range found {
 		list.Commands[i] = describeCommand(c)
 	}

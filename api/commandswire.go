@@ -19,13 +19,13 @@ import (
 const CommandTimeoutDefault = time.Hour
 
 // commandSpec is what the request asks for; p learns what is wrong with it.
-func commandSpec(r *CommandRequest, p *params) (spec *commands.Spec, timeout time.Duration) {
+func commandSpec(r *v1.CommandRequest, p *params) (spec *commands.Spec, timeout time.Duration) {
 	spec = &commands.Spec{ID: r.ID, Name: r.Name, AtMostOnce: r.AtMostOnce}
 	if key := p.header("Idempotency-Key"); r.ID == "" && key != "" {
 		sum := sha256.Sum256([]byte(key))
 		spec.ID = v1.CommandIDOf(sum[:])
 	} else if r.ID == "" {
-		spec.ID = NewCommandID()
+		spec.ID = v1.NewCommandID()
 	}
 	switch given := min(len(r.Payload), 1) + min(len(r.Text), 1) + min(len(r.Binary), 1); {
 	case given > 1:
@@ -42,7 +42,7 @@ func commandSpec(r *CommandRequest, p *params) (spec *commands.Spec, timeout tim
 		spec.Payload, spec.ContentType = r.Binary, cmp.Or(r.ContentType, "application/octet-stream")
 	}
 	if err := spec.Check(); err != nil {
-		p.problem("%s", withoutKind(err, ErrInvalid))
+		p.problem("%s", withoutKind(err, v1.ErrInvalid))
 	} else if spec.Format() == "json" {
 		if err := json.Unmarshal(spec.Payload, new(json.RawMessage)); err != nil {
 			p.problem("the content is not valid JSON (%v): correct it, or use another content type", err)
@@ -64,16 +64,16 @@ func commandDetails(spec *commands.Spec, timeout time.Duration) map[string]strin
 	return map[string]string{"command": spec.ID, "name": spec.Name, "timeout": timeout.String(), "bytes": strconv.Itoa(len(spec.Payload)), "sha256": hex.EncodeToString(sum[:])}
 }
 
-func describeCommand(c *commands.Command) Command {
-	optional := func(t int64) *Time {
+func describeCommand(c *commands.Command) v1.Command {
+	optional := func(t int64) *v1.Time {
 		if t == 0 {
 			return nil
 		}
-		return (*Time)(&t)
+		return (*v1.Time)(&t)
 	}
-	out := Command{
+	out := v1.Command{
 		ID: c.ID, Device: c.Device, Name: c.Name, Status: c.Status.String(), Ended: c.Ended(), Topic: c.Topic(commands.Kinds[0]), AtMostOnce: c.AtMostOnce,
-		Created: Time(c.Created), Deadline: Time(c.Deadline), Sent: optional(c.Sent), Acknowledged: optional(c.Acknowledged), Updated: Time(c.Updated), Attempts: int(c.Attempts),
+		Created: v1.Time(c.Created), Deadline: v1.Time(c.Deadline), Sent: optional(c.Sent), Acknowledged: optional(c.Acknowledged), Updated: v1.Time(c.Updated), Attempts: int(c.Attempts),
 		ReasonCode: c.Code, Reason: c.Reason, Result: c.Result, Truncated: c.Cut,
 	}
 	if c.Status == commands.Delivered && c.Ended() { // its reason names the topic of the mapping
@@ -90,8 +90,8 @@ func describeCommand(c *commands.Command) Command {
 	return out
 }
 
-func describeFleetCommand(id string, counts *commands.Counts) FleetCommand {
-	out := FleetCommand{ID: id, Statuses: map[string]int{}}
+func describeFleetCommand(id string, counts *commands.Counts) v1.FleetCommand {
+	out := v1.FleetCommand{ID: id, Statuses: map[string]int{}}
 	out.Devices, out.Open = counts.Total()
 	for status, n := range counts {
 		if n > 0 {
@@ -101,7 +101,7 @@ func describeFleetCommand(id string, counts *commands.Counts) FleetCommand {
 	return out
 }
 
-func addSent(f *SentFleetCommand, id string, devices []string, outcomes []commands.Outcome) {
+func addSent(f *v1.SentFleetCommand, id string, devices []string, outcomes []commands.Outcome) {
 	for i, o := range outcomes {
 		switch {
 		case o == commands.Repeated:
@@ -112,7 +112,7 @@ func addSent(f *SentFleetCommand, id string, devices []string, outcomes []comman
 			f.Created++
 		default:
 			if f.Refused++; f.Refused <= refusalsNamed {
-				f.Refusals = append(f.Refusals, CommandRefusal{Device: devices[i], Reason: refusedCommand(o, devices[i], id).Detail})
+				f.Refusals = append(f.Refusals, v1.CommandRefusal{Device: devices[i], Reason: refusedCommand(o, devices[i], id).Detail})
 			}
 		}
 	}

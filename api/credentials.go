@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -15,12 +16,12 @@ import (
 type Credentials interface {
 	// Register gives credentials to devices, each by itself: an error of one is in its answer. A repeat is harmless,
 	// but makes another token.
-	Register(ctx context.Context, list []Registration) ([]Registered, error)
+	Register(ctx context.Context, list []v1.Registration) ([]v1.Registered, error)
 	// DeviceCredentials are those of one device; ErrNotFound if it never had any.
-	DeviceCredentials(ctx context.Context, device string) (DeviceCredentials, error)
+	DeviceCredentials(ctx context.Context, device string) (v1.DeviceCredentials, error)
 	// AllCredentials lists devices in ascending order behind one. With ends, only those that have nothing to log in with
 	// from then on.
-	AllCredentials(ctx context.Context, after string, limit int, ends time.Time) ([]DeviceCredentials, error)
+	AllCredentials(ctx context.Context, after string, limit int, ends time.Time) ([]v1.DeviceCredentials, error)
 	// Revoke takes one away for good; ErrNotFound when the device has none of that name.
 	Revoke(ctx context.Context, device, credential string) error
 	// Enable and Disable say whether a device may log in. ErrNotFound when it has never been registered.
@@ -46,28 +47,28 @@ func (s *Server) credentialRoutes() {
 		OperationID: "register-credentials", Method: http.MethodPost, Path: "/api/v1/credentials", Summary: "Register device credentials",
 		Description:  "Each device has its own result; one failure does not affect the others.",
 		MaxBodyBytes: registrationBytesMax, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, in *RegisterRequest) (RegisterAnswer, error) {
+	}, func(ctx context.Context, in *v1.RegisterRequest) (v1.RegisterAnswer, error) {
 		ctx, cancel := context.WithTimeout(ctx, credentialsWait)
 		defer cancel()
 		if err := groupsOf(ctx).checkRegistrations(ctx, in.Devices); err != nil {
-			return RegisterAnswer{}, err
+			return v1.RegisterAnswer{}, err
 		}
 		out, err := c.Register(ctx, in.Devices)
-		return RegisterAnswer{Devices: notNil(out)}, err
+		return v1.RegisterAnswer{Devices: notNil(out)}, err
 	})
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "credentials", Method: http.MethodGet, Path: "/api/v1/credentials", Summary: "List registered devices and their credentials, ordered by id",
-		Parameters:    append(pageParams(ReadingsLimitMax), queryParam("ends", "only devices that have no valid credential from this time on", stringSchema())),
+		Parameters:    append(pageParams(v1.ReadingsLimitMax), queryParam("ends", "only devices that have no valid credential from this time on", stringSchema())),
 		DefaultStatus: http.StatusOK,
 	}, s.listCredentials)
 	one := []*huma.Param{pathParam("id", "device")}
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "device-credentials", Method: http.MethodGet, Path: "/api/v1/devices/{id}/credentials", Summary: "Get a device's credentials",
 		Parameters: one, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (DeviceCredentials, error) {
+	}, func(ctx context.Context, p *params) (v1.DeviceCredentials, error) {
 		id := p.pathDevice()
 		if err := p.err(); err != nil {
-			return DeviceCredentials{}, err
+			return v1.DeviceCredentials{}, err
 		}
 		return c.DeviceCredentials(ctx, id)
 	})
@@ -98,8 +99,8 @@ func (s *Server) credentialRoutes() {
 	})
 }
 
-func (s *Server) listCredentials(ctx context.Context, p *params) (list CredentialList, err error) {
-	limit, after := p.limit(ReadingsLimitMax), ""
+func (s *Server) listCredentials(ctx context.Context, p *params) (list v1.CredentialList, err error) {
+	limit, after := p.limit(v1.ReadingsLimitMax), ""
 	if c := p.query.Get("cursor"); c != "" {
 		if after, err = decodeDeviceCursor(c); err != nil {
 			p.problem("%v", err)
@@ -121,7 +122,7 @@ func (s *Server) listCredentials(ctx context.Context, p *params) (list Credentia
 	if err != nil {
 		return list, err
 	}
-	list.Devices, list.Next = page(found, limit, func(d *DeviceCredentials) string { return encodeDeviceCursor(d.Device) })
+	list.Devices, list.Next = page(found, limit, func(d *v1.DeviceCredentials) string { return encodeDeviceCursor(d.Device) })
 	return list, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -85,7 +86,7 @@ func TestTimeKeepsMicrosecondsInBothDirections(t *testing.T) {
 		`1769181886123`:                       `"2026-01-23T15:24:46.123000Z"`,
 		`"-1"`:                                `"1969-12-31T23:59:59.999000Z"`,
 	} {
-		var v Time
+		var v v1.Time
 		if err := json.Unmarshal([]byte(in), &v); err != nil {
 			t.Errorf("%s: %v", in, err)
 		}
@@ -94,13 +95,13 @@ func TestTimeKeepsMicrosecondsInBothDirections(t *testing.T) {
 		}
 	}
 	for _, in := range []string{"", "yesterday", "2026-01-23", "92233720368547758070", "2026-13-01T00:00:00Z"} {
-		if v, err := ParseTime(in); err == nil {
+		if v, err := v1.ParseTime(in); err == nil {
 			t.Errorf("%q is taken for %v", in, v)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		v := Time(rapid.Int64Range(0, 9214646400000000).Draw(t, "us")) // 1970 to 2262
-		if got, err := ParseTime(v.String()); err != nil || got != v || len(v.String()) != len("2026-01-23T15:24:46.123456Z") {
+		v := v1.Time(rapid.Int64Range(0, 9214646400000000).Draw(t, "us")) // 1970 to 2262
+		if got, err := v1.ParseTime(v.String()); err != nil || got != v || len(v.String()) != len("2026-01-23T15:24:46.123456Z") {
 			t.Fatalf("%d became %q and %d, %v", v, v, got, err)
 		}
 	})
@@ -108,7 +109,7 @@ func TestTimeKeepsMicrosecondsInBothDirections(t *testing.T) {
 
 func TestTimeIsSpelledAsTheStandardLibraryWould(t *testing.T) {
 	check := func(us int64) {
-		if got, want := Time(us).String(), time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z"); got != want {
+		if got, want := v1.Time(us).String(), time.UnixMicro(us).UTC().Format("2006-01-02T15:04:05.000000Z"); got != want {
 			t.Fatalf("%d: got %s, want %s", us, got, want)
 		}
 	}
@@ -141,7 +142,7 @@ func TestRowsEqualTheirStructs(t *testing.T) {
 				Score: rapid.Float32Range(0, 1).Draw(t, "score"),
 			}
 		}), 0, 5).Draw(t, "points")
-		list := ReadingList{Readings: []Reading{}, Next: rapid.SampledFrom([]string{"", "abc"}).Draw(t, "next")}
+		list := v1.ReadingList{Readings: []v1.Reading{}, Next: rapid.SampledFrom([]string{"", "abc"}).Draw(t, "next")}
 		for i := range points {
 			points[i].Quality = 0
 			list.Readings = append(list.Readings, ReadingOf(&points[i]))
@@ -154,7 +155,7 @@ func TestRowsEqualTheirStructs(t *testing.T) {
 		if err := writeReadings(&got, points, list.Next); err != nil || strings.TrimSuffix(got.String(), "\n") != string(want) {
 			t.Fatalf("got  %s (%v)\nwant %s", got.String(), err, want)
 		}
-		var back ReadingList
+		var back v1.ReadingList
 		if err := json.Unmarshal([]byte(got.String()), &back); err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +170,7 @@ func TestRowsEqualTheirStructs(t *testing.T) {
 
 func TestNumbersThatJSONLacksAreNull(t *testing.T) {
 	for _, f := range []float64{math.NaN(), math.Inf(1), math.Inf(-1)} {
-		b, err := json.Marshal(Float(f))
+		b, err := json.Marshal(v1.Float(f))
 		if err != nil || string(b) != "null" {
 			t.Errorf("%v became %s, %v", f, b, err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -18,9 +19,9 @@ import (
 // node.
 type Database interface {
 	// DeadLetters lists the rows that the database refused, newest first.
-	DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLetter, error)
+	DeadLetters(ctx context.Context, q DeadLetterQuery) ([]v1.DeadLetter, error)
 	// DeadLetter is one of them; ErrNotFound when there is no such letter.
-	DeadLetter(ctx context.Context, id int64) (DeadLetter, error)
+	DeadLetter(ctx context.Context, id int64) (v1.DeadLetter, error)
 	// ReplayDeadLetter stores such a row and removes the letter; ErrConflict when
 	// the database refuses it still, ErrNotFound when there is no such letter.
 	ReplayDeadLetter(ctx context.Context, id int64) error
@@ -54,19 +55,19 @@ func (s *Server) databaseRoutes() {
 	s.deletionEffectsRoute()
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "deadletters", Method: http.MethodGet, Path: "/api/v1/deadletters", Summary: "List rows rejected by the database (dead letters), newest first",
-		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
+		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(v1.QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDeadLetters)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "deadletter", Method: http.MethodGet, Path: "/api/v1/deadletters/{id}", Summary: "Get a dead letter with its original message",
 		Parameters: []*huma.Param{pathParam("id", "dead letter id")}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (DeadLetter, error) {
+	}, func(ctx context.Context, p *params) (v1.DeadLetter, error) {
 		id := pathNumber(p)
 		if err := p.err(); err != nil {
-			return DeadLetter{}, err
+			return v1.DeadLetter{}, err
 		}
 		db, err := s.database()
 		if err != nil {
-			return DeadLetter{}, err
+			return v1.DeadLetter{}, err
 		}
 		return db.DeadLetter(ctx, id)
 	})
@@ -86,7 +87,7 @@ func (s *Server) databaseRoutes() {
 			return err
 		}
 		if id > math.MaxUint32 || s.backend.Losses == nil {
-			return fmt.Errorf("shard %d: %w", id, ErrNotFound)
+			return fmt.Errorf("shard %d: %w", id, v1.ErrNotFound)
 		}
 		return s.backend.Losses.AcceptLoss(ctx, telemetry.ShardID(id))
 	})
@@ -116,14 +117,14 @@ func pathNumber(p *params) int64 {
 	return n
 }
 
-func (s *Server) listDeadLetters(ctx context.Context, p *params) (list DeadLetterList, err error) {
+func (s *Server) listDeadLetters(ctx context.Context, p *params) (list v1.DeadLetterList, err error) {
 	db, err := s.database()
 	if err != nil {
 		return list, err
 	}
 	q := DeadLetterQuery{Device: p.device()}
 	q.From, q.To = p.period()
-	limit := p.limit(QuarantineLimitMax)
+	limit := p.limit(v1.QuarantineLimitMax)
 	q.Limit = limit + 1
 	if pos := p.position(); pos != nil {
 		before, err := strconv.ParseInt(pos.ID, 10, 64)
@@ -132,7 +133,7 @@ func (s *Server) listDeadLetters(ctx context.Context, p *params) (list DeadLette
 		}
 		q.Before = before
 	}
-	list.DeadLetters, list.Next, err = listed(ctx, s, p, limit, q, db.DeadLetters, func(l *DeadLetter) string {
+	list.DeadLetters, list.Next, err = listed(ctx, s, p, limit, q, db.DeadLetters, func(l *v1.DeadLetter) string {
 		return encodePosition(Position{Time: int64(l.Created), ID: strconv.FormatInt(l.ID, 10)})
 	})
 	return list, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -15,7 +16,7 @@ type Deletions interface {
 	// it has sent is in no answer any more, and leaves the stores. ErrNotFound when nothing is known of it; with data it need not be.
 	DeleteDevice(ctx context.Context, device string, data bool) error
 	// Deletions lists devices that were deleted with their data, in ascending order.
-	Deletions(context.Context, DeletionQuery) ([]Deletion, error)
+	Deletions(context.Context, DeletionQuery) ([]v1.Deletion, error)
 }
 
 // DeletionQuery selects deletions: that of a device, or all behind one.
@@ -38,16 +39,16 @@ func (s *Server) deletionRoutes(d Deletions) {
 	})
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "deletions", Method: http.MethodGet, Path: "/api/v1/deletions", Summary: "List data deletions and their progress",
-		Parameters: append(pageParams(ReadingsLimitMax), queryParam("device", "filter by device", stringSchema())), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (list DeletionList, err error) {
-		limit, q := p.limit(ReadingsLimitMax), DeletionQuery{Device: p.device()}
+		Parameters: append(pageParams(v1.ReadingsLimitMax), queryParam("device", "filter by device", stringSchema())), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (list v1.DeletionList, err error) {
+		limit, q := p.limit(v1.ReadingsLimitMax), DeletionQuery{Device: p.device()}
 		if c := p.query.Get("cursor"); c != "" {
 			if q.After, err = decodeDeviceCursor(c); err != nil {
 				p.problem("%v", err)
 			}
 		}
 		q.Limit = limit + 1
-		list.Deletions, list.Next, err = listed(ctx, s, p, limit, q, d.Deletions, func(x *Deletion) string { return encodeDeviceCursor(x.Device) })
+		list.Deletions, list.Next, err = listed(ctx, s, p, limit, q, d.Deletions, func(x *v1.Deletion) string { return encodeDeviceCursor(x.Device) })
 		return list, err
 	})
 }

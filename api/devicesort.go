@@ -5,12 +5,14 @@ import (
 	"fmt"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // DeviceSorter is implemented by a Reader that can list devices in the order of a health field.
 type DeviceSorter interface {
 	// SortedDevices returns devices with their positions, one of which q.After can be. An unknown order is ErrInvalid.
-	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []Device, positions []string, err error)
+	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []v1.Device, positions []string, err error)
 }
 
 func sortParam() *huma.Param {
@@ -18,13 +20,13 @@ func sortParam() *huma.Param {
 		"limit is then at most 1,000, and a device whose value changes between pages can be repeated or missed", stringSchema())
 }
 
-func (s *Server) listSortedDevices(ctx context.Context, p *params, order string) (list DeviceList, err error) {
+func (s *Server) listSortedDevices(ctx context.Context, p *params, order string) (list v1.DeviceList, err error) {
 	sorter := s.backend.Abilities.DeviceSorter
 	if sorter == nil {
-		return list, fmt.Errorf("this server cannot sort devices: %w", ErrInvalid)
+		return list, fmt.Errorf("this server cannot sort devices: %w", v1.ErrInvalid)
 	}
 	q := p.search()
-	limit := p.limit(ReadingsLimitDefault) // lower than by ID, because every shard returns a whole page
+	limit := p.limit(v1.ReadingsLimitDefault) // lower than by ID, because every shard returns a whole page
 	q.Limit = limit + 1
 	if cursor := p.query.Get("cursor"); cursor != "" {
 		position, err := openCursor(cursorDevice, order, cursor)
@@ -42,6 +44,6 @@ func (s *Server) listSortedDevices(ctx context.Context, p *params, order string)
 	if err != nil {
 		return list, err
 	}
-	list.Devices, list.Next = page(devices, limit, func(*Device) string { return sealCursor(cursorDevice, order, []byte(positions[limit-1])) })
+	list.Devices, list.Next = page(devices, limit, func(*v1.Device) string { return sealCursor(cursorDevice, order, []byte(positions[limit-1])) })
 	return list, nil
 }

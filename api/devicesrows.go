@@ -24,8 +24,8 @@ const (
 )
 
 func (s *Server) devicesRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[DeviceReadingList](s, "Readings ordered by device and time, or a DeviceBucketList if step is set, or a GroupBucketList with by; the Link header with rel=next points to the next page")
-	jsonResponse[DeviceBucketList](s, "") // names its schema
+	ok := jsonResponse[v1.DeviceReadingList](s, "Readings ordered by device and time, or a DeviceBucketList if step is set, or a GroupBucketList with by; the Link header with rel=next points to the next page")
+	jsonResponse[v1.DeviceBucketList](s, "") // names its schema
 	jsonResponse[v1.GroupBucketList](s, "")
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.plain(mux, auth.Viewer, huma.Operation{
@@ -61,7 +61,7 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 		}
 	}
 	return answerRows(s, w, r, p, sel, &rowsQuestion[store.Point]{
-		first: first, limit: p.limit(ReadingsLimitMax),
+		first: first, limit: p.limit(v1.ReadingsLimitMax),
 		scan: func(ctx context.Context, limit int) ([]deviceRows[store.Point], bool, error) {
 			return s.scanReadings(ctx, sel, sensors, &q, limit)
 		},
@@ -132,7 +132,7 @@ func gather[T any](ctx context.Context, devices func(context.Context, int) ([]st
 		for i, id := range ids {
 			g.Go(func() (err error) {
 				got[i].device = id
-				if got[i].rows, err = q.ask(ctx, id, left); errors.Is(err, ErrNotFound) {
+				if got[i].rows, err = q.ask(ctx, id, left); errors.Is(err, v1.ErrNotFound) {
 					return nil // named as unknown
 				}
 				return err
@@ -147,7 +147,7 @@ func gather[T any](ctx context.Context, devices func(context.Context, int) ([]st
 				parts = append(parts, part)
 			}
 		}
-		width = max(1, min(2*width, devicesAtOnce, ReadingsLimitMax/q.limit))
+		width = max(1, min(2*width, devicesAtOnce, v1.ReadingsLimitMax/q.limit))
 	}
 	last := &parts[len(parts)-1]
 	if last.rows = last.rows[:len(last.rows)-1]; len(last.rows) == 0 {

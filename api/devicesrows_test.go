@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func TestReadingsOfSeveralDevices(t *testing.T) {
@@ -25,14 +26,14 @@ func TestReadingsOfSeveralDevices(t *testing.T) {
 	}
 	for _, q := range []client.ReadingsQuery{{}, {Where: `id like "pump-*"`}, {Devices: []string{"pump-4", "pump-2", "pump-0", "pump-1", "pump-3", "pump-3"}}, {Desc: true}} {
 		for q.Page = 1; q.Page < 32; q.Page++ {
-			var got []api.DeviceReading
+			var got []v1.DeviceReading
 			for r, err := range c.DevicesReadings(t.Context(), q) {
 				if err != nil {
 					t.Fatal(err)
 				}
 				got = append(got, r)
 			}
-			sorted := slices.IsSortedFunc(got, func(a, b api.DeviceReading) int {
+			sorted := slices.IsSortedFunc(got, func(a, b v1.DeviceReading) int {
 				byTime := cmp.Compare(a.Time, b.Time)
 				if q.Desc {
 					byTime = -byTime
@@ -44,7 +45,7 @@ func TestReadingsOfSeveralDevices(t *testing.T) {
 			}
 		}
 	}
-	list := decode[api.DeviceBucketList](t, n.get(path+"&step=1m&agg=max&limit=3"))
+	list := decode[v1.DeviceBucketList](t, n.get(path+"&step=1m&agg=max&limit=3"))
 	if len(list.Buckets) != 3 || list.Buckets[2].DeviceID != "pump-3" || *list.Buckets[1].Max != 10 || fmt.Sprint(list.Unknown) != "[nobody]" || list.Next == "" {
 		t.Errorf("buckets are %+v", list)
 	}

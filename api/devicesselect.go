@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -59,16 +60,16 @@ func (p *params) selection() selection {
 		}
 	}
 	slices.Sort(sel.ids)
-	if sel.ids = slices.Compact(sel.ids); len(sel.ids) > DevicesMax {
-		p.problem("devices lists %d ids: at most %d are allowed per request", len(sel.ids), DevicesMax)
+	if sel.ids = slices.Compact(sel.ids); len(sel.ids) > v1.DevicesMax {
+		p.problem("devices lists %d ids: at most %d are allowed per request", len(sel.ids), v1.DevicesMax)
 	}
 	return sel
 }
 
 // unknown lists those of some devices that are not among the known ones; both are ascending.
-func unknown(ids []string, known []Device) []string {
+func unknown(ids []string, known []v1.Device) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
-		_, ok := slices.BinarySearchFunc(known, id, func(d Device, id string) int { return strings.Compare(d.ID, id) })
+		_, ok := slices.BinarySearchFunc(known, id, func(d v1.Device, id string) int { return strings.Compare(d.ID, id) })
 		return ok
 	})
 }
@@ -87,18 +88,18 @@ func sayDevices(w http.ResponseWriter, header string, ids []string) {
 
 // sayNobody does the same for the device of an answer without rows, if it is not known.
 func (s *Server) sayNobody(ctx context.Context, w http.ResponseWriter, device string) {
-	if _, err := s.backend.Reader.Device(ctx, device); errors.Is(err, ErrNotFound) {
+	if _, err := s.backend.Reader.Device(ctx, device); errors.Is(err, v1.ErrNotFound) {
 		sayUnknown(w, []string{device})
 	}
 }
 
 // latest asks for devices behind after with their latest readings; missing are those of the
 // named ones up to the end of the page that are not known.
-func (s *Server) latest(ctx context.Context, sel selection, after string, limit int) (found []Device, missing []string, next string, err error) {
+func (s *Server) latest(ctx context.Context, sel selection, after string, limit int) (found []v1.Device, missing []string, next string, err error) {
 	q := DeviceQuery{After: after, Limit: limit + 1, Where: sel.where, Now: sel.now, Latest: true}
 	if sel.ids == nil {
 		found, err = s.backend.Reader.Devices(ctx, q)
-		found, next = page(found, limit, func(d *Device) string { return encodeDeviceCursor(d.ID) })
+		found, next = page(found, limit, func(d *v1.Device) string { return encodeDeviceCursor(d.ID) })
 		return found, nil, next, err
 	}
 	ids := slices.DeleteFunc(slices.Clone(sel.ids), func(id string) bool { return id <= after })

@@ -13,13 +13,14 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // Downloads decides which firmware a device may download. It is implemented by *firmware.Library, which has the contracts.
 type Downloads interface {
-	Authorize(ctx context.Context, device string, a *firmware.Artefact) error
-	Module(id string) *firmware.Artefact
+	Authorize(ctx context.Context, device string, a *manifest.Artefact) error
+	Module(id string) *manifest.Artefact
 }
 
 const (
@@ -58,7 +59,7 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 			pathParam("tenant", "any"), pathParam("id", "device"), pathParam("module", "value from the deployment"), pathParam("file", "any file name"), queryParam("token", "value from the signed link", stringSchema()),
 		}, Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
-		var a *firmware.Artefact
+		var a *manifest.Artefact
 		if d := s.backend.Downloads; d != nil {
 			a = d.Module(p.path("module"))
 		}
@@ -67,9 +68,9 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 }
 
 // downloadLink serves an artefact, which may be nil, to the holder of a link.
-func (s *Server) downloadLink(w http.ResponseWriter, r *http.Request, a *firmware.Artefact, token string, slots *semaphore.Weighted) error {
+func (s *Server) downloadLink(w http.ResponseWriter, r *http.Request, a *manifest.Artefact, token string, slots *semaphore.Weighted) error {
 	if a == nil { // who has no link is not told which versions there are
-		a = &firmware.Artefact{}
+		a = &manifest.Artefact{}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
 	defer cancel()
@@ -93,7 +94,7 @@ func (s *Server) downloadLink(w http.ResponseWriter, r *http.Request, a *firmwar
 	return s.download(w, r, a, slots)
 }
 
-func (s *Server) download(w http.ResponseWriter, r *http.Request, a *firmware.Artefact, slots *semaphore.Weighted) error {
+func (s *Server) download(w http.ResponseWriter, r *http.Request, a *manifest.Artefact, slots *semaphore.Weighted) error {
 	if !slots.TryAcquire(1) {
 		return &UnavailableError{Reason: "too many concurrent downloads on this node", RetryAfter: downloadAgain}
 	}

@@ -53,7 +53,7 @@ func (s *Server) checkEmptySelector(ctx context.Context, effects []v1.SettingEff
 	if sent != nil && json.Unmarshal(sent.Bytes(), &rule) == nil && rule.Devices != nil && strings.TrimSpace(*rule.Devices) == "" {
 		for _, e := range effects {
 			if e.Type == v1.EffectCommands {
-				return fmt.Errorf("devices is empty, so the rule would act on the whole fleet (%s): omit the field to confirm that: %w", e.Message, ErrConflict)
+				return fmt.Errorf("devices is empty, so the rule would act on the whole fleet (%s): omit the field to confirm that: %w", e.Message, v1.ErrConflict)
 			}
 		}
 	}

@@ -3,7 +3,7 @@ package api_test
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func TestTimesSinceTheEpoch(t *testing.T) {
@@ -13,12 +13,12 @@ func TestTimesSinceTheEpoch(t *testing.T) {
 		"0": "1970-01-01T00:00:00.000000Z", "86400000": "1970-01-02T00:00:00.000000Z", "999999999": "1970-01-12T13:46:39.999000Z", "@86400": "1970-01-02T00:00:00.000000Z",
 		"-1000": "1969-12-31T23:59:59.000000Z", "@-1.25": "1969-12-31T23:59:58.750000Z", "253402300799999": "9999-12-31T23:59:59.999000Z",
 	} {
-		if got, err := api.ParseTime(in); err != nil || got.String() != want {
+		if got, err := v1.ParseTime(in); err != nil || got.String() != want {
 			t.Errorf("%s is %s, %v, want %s", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"1.5", "1769181886123.5", "1769181886.5x", "1769181886.-5", "@", "@9223372036854775807", "-9223372036854775808", "1e9", "17691818860000000000000"} {
-		if got, err := api.ParseTime(in); err == nil {
+		if got, err := v1.ParseTime(in); err == nil {
 			t.Errorf("%s is %s", in, got)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -21,7 +22,7 @@ import (
 // readings of its series, so it is run again.
 const (
 	// ExpectedHistory is how many earlier readings the detector learns from: one page.
-	ExpectedHistory = ReadingsLimitMax
+	ExpectedHistory = v1.ReadingsLimitMax
 	// ExpectedHistoryInDatabase is less, because there each message of a device lies on another page of the table.
 	ExpectedHistoryInDatabase = 5000
 	// expectedPages bounds what one answer reads to be thinned out: about a second of work.
@@ -36,7 +37,7 @@ func (s *Server) expectedRoute() {
 			queryParam("before", "number of readings to include before from, or before the end if from is omitted", &huma.Schema{Type: huma.TypeInteger}),
 			queryParam("step", "downsampling interval, such as 30s or 1h; returns only the lowest, highest and most anomalous reading per interval", stringSchema()),
 			afterWriteParam(),
-		}, pageParams(ExpectedLimitMax)),
+		}, pageParams(v1.ExpectedLimitMax)),
 		DefaultStatus: http.StatusOK,
 	}, s.getExpected)
 }
@@ -51,7 +52,7 @@ type expectedQuery struct {
 }
 
 func (p *params) expected() (q expectedQuery) {
-	q.Device, q.Sensor, q.Limit = p.pathDevice(), p.query.Get("sensor"), p.limit(ExpectedLimitMax)
+	q.Device, q.Sensor, q.Limit = p.pathDevice(), p.query.Get("sensor"), p.limit(v1.ExpectedLimitMax)
 	if q.From, q.To = p.period(); q.Sensor == "" {
 		p.problem("sensor is required: GET /api/v1/devices/{id} lists the sensors under latest")
 	}
@@ -60,20 +61,20 @@ func (p *params) expected() (q expectedQuery) {
 	}
 	if text := p.query.Get("before"); text != "" {
 		var err error
-		if q.before, err = strconv.Atoi(text); err != nil || q.before < 1 || q.before > ExpectedLimitMax {
-			p.problem("invalid before %q: use a number from 1 to %d, or set an earlier from", text, ExpectedLimitMax)
+		if q.before, err = strconv.Atoi(text); err != nil || q.before < 1 || q.before > v1.ExpectedLimitMax {
+			p.problem("invalid before %q: use a number from 1 to %d, or set an earlier from", text, v1.ExpectedLimitMax)
 		}
 	}
 	if text := p.query.Get("step"); text != "" {
 		step, err := ParseStep(text)
 		if q.step = step.Microseconds(); err != nil {
-			p.problem("%s", withoutKind(err, ErrInvalid))
+			p.problem("%s", withoutKind(err, v1.ErrInvalid))
 		}
 	}
 	return q
 }
 
-func (s *Server) getExpected(ctx context.Context, p *params) (list ExpectedList, err error) {
+func (s *Server) getExpected(ctx context.Context, p *params) (list v1.ExpectedList, err error) {
 	q := p.expected()
 	var r *rerun
 	if c := p.query.Get("cursor"); c != "" {
@@ -139,7 +140,7 @@ func (s *Server) beginRerun(ctx context.Context, q *expectedQuery) (*rerun, erro
 func (s *Server) continueRerun(ctx context.Context, q *expectedQuery, r *rerun, out *thinned) (more bool, err error) {
 	page := store.Query{Device: q.Device, Sensor: q.Sensor, To: q.To, Limit: q.Limit + 1}
 	if q.step > 0 {
-		page.Limit = ReadingsLimitMax
+		page.Limit = v1.ReadingsLimitMax
 	}
 	for range expectedPages {
 		if page.From = r.last.Time; r.last.Time != math.MinInt64 {

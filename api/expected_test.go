@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -17,7 +18,7 @@ import (
 const seriesBegins = 1_767_225_600 // 2026-01-01, seconds
 
 // scoredSeries gives pump-1 a reading a second with a spike at one of them, and returns what a detector says of each.
-func scoredSeries(n *node, readings, spike int) (want []api.ExpectedReading) {
+func scoredSeries(n *node, readings, spike int) (want []v1.ExpectedReading) {
 	random, detector := rand.New(rand.NewPCG(1, 2)), anomaly.New(anomaly.DefaultParams())
 	var monitor anomaly.Monitor
 	var row anomaly.Row
@@ -31,25 +32,25 @@ func scoredSeries(n *node, readings, spike int) (want []api.ExpectedReading) {
 		v := row.Verdict(0)
 		p.Received, p.Score = p.Time, v.Score
 		points[i] = p
-		want = append(want, api.ExpectedReading{Time: api.Time(p.Time), Value: api.Float(p.Value), Score: p.Score, Expected: api.Float(v.Expected), Low: api.Float(v.Low), High: api.Float(v.High)})
+		want = append(want, v1.ExpectedReading{Time: v1.Time(p.Time), Value: v1.Float(p.Value), Score: p.Score, Expected: v1.Float(v.Expected), Low: v1.Float(v.Low), High: v1.Float(v.High)})
 	}
 	n.cluster.Insert("pump-1", points...)
 	return want
 }
 
-func (n *node) expected(t *testing.T, format string, args ...any) api.ExpectedList {
+func (n *node) expected(t *testing.T, format string, args ...any) v1.ExpectedList {
 	t.Helper()
 	r := n.get("/api/v1/devices/pump-1/expected?sensor=t&" + fmt.Sprintf(format, args...))
 	if r.status != 200 {
 		t.Fatalf("%s: %d %s", fmt.Sprintf(format, args...), r.status, r.body)
 	}
-	return decode[api.ExpectedList](t, r)
+	return decode[v1.ExpectedList](t, r)
 }
 
 func TestExpectedIsWhatTheDetectorSaid(t *testing.T) {
 	n := start(t, api.Config{})
 	want := scoredSeries(n, 2000, 1500)
-	for query, part := range map[string][]api.ExpectedReading{
+	for query, part := range map[string][]v1.ExpectedReading{
 		"before=50":                                              want[1950:],
 		fmt.Sprint("from=", seriesBegins+1900):                   want[1900:],
 		fmt.Sprint("before=9&to=", seriesBegins+500):             want[491:500],
@@ -82,8 +83,8 @@ func TestExpectedIsWhatTheDetectorSaid(t *testing.T) {
 func TestThinningKeepsTheSpikeAndInventsNothing(t *testing.T) {
 	n := start(t, api.Config{})
 	want := scoredSeries(n, 3000, 1234)
-	var got []api.ExpectedReading
-	for page := (api.ExpectedList{More: true}); page.More; got = append(got, page.Readings...) {
+	var got []v1.ExpectedReading
+	for page := (v1.ExpectedList{More: true}); page.More; got = append(got, page.Readings...) {
 		if page = n.expected(t, "from=%d&step=100s&limit=10&cursor=%s", seriesBegins+100, page.Next); len(page.Readings) > 10 {
 			t.Fatalf("%d readings on a page of 10", len(page.Readings))
 		}
@@ -138,8 +139,8 @@ func TestExpectedAndSearchSayWhatIsWrong(t *testing.T) {
 	}
 	wantProblem(t, n.get("/api/v1/devices/nobody/expected?sensor=t"), 404, "nobody")
 	wantProblem(t, n.get("/api/v1/anomalies/0-9-9"), 404, "0-9-9", "see GET /api/v1/anomalies")
-	n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-9-9", Device: "pump-1", Opened: 1})
-	if a := decode[api.Anomaly](t, n.get("/api/v1/anomalies/0-9-9")); a.DeviceID != "pump-1" {
+	n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-9-9", Device: "pump-1", Opened: 1})
+	if a := decode[v1.Anomaly](t, n.get("/api/v1/anomalies/0-9-9")); a.DeviceID != "pump-1" {
 		t.Errorf("the anomaly is %+v", a)
 	}
 }

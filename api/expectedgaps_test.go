@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -33,7 +34,7 @@ func TestThinningCountsTheReadingsThatItOmits(t *testing.T) {
 	n := start(t, api.Config{})
 	scoredSeries(n, 1000, -1)
 	total := 0
-	for page := (api.ExpectedList{More: true}); page.More; {
+	for page := (v1.ExpectedList{More: true}); page.More; {
 		page = n.expected(t, "step=100s&limit=10&cursor=%s", page.Next)
 		total += len(page.Readings) + page.Omitted
 	}

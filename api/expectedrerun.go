@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
@@ -45,10 +46,10 @@ func newRerun(alarmsPerMonth float64, sensors int) *rerun {
 }
 
 // step takes the next reading.
-func (r *rerun) step(p *store.Point, declared *sensor.Declaration) ExpectedReading {
+func (r *rerun) step(p *store.Point, declared *sensor.Declaration) v1.ExpectedReading {
 	r.last = *p
-	none := Float(math.NaN())
-	out := ExpectedReading{Time: Time(p.Time), Value: Float(p.Value), Score: p.Score, Expected: none, Low: none, High: none, Warmup: p.Quality&telemetry.QualityWarmup != 0}
+	none := v1.Float(math.NaN())
+	out := v1.ExpectedReading{Time: v1.Time(p.Time), Value: v1.Float(p.Value), Score: p.Score, Expected: none, Low: none, High: none, Warmup: p.Quality&telemetry.QualityWarmup != 0}
 	out.Invalid = interpret.EffectOf(declared, nil, p.Value) == interpret.Ends
 	if p.Quality&telemetry.QualityFuture != 0 || declared.IsErrorCode(p.Value) { // which the shard has not scored
 		return out
@@ -58,7 +59,7 @@ func (r *rerun) step(p *store.Point, declared *sensor.Declaration) ExpectedReadi
 	v := r.monitor.Add(r.detector, &r.row, p.Time, anomaly.Reading{Value: p.Value})
 	r.monitor.Finish(r.detector, &r.row, p.Time)
 	if unbounded := v.Warmup && v.High-v.Low > unboundedBand; known && !unbounded {
-		out.Expected, out.Low, out.High = Float(v.Expected), Float(v.Low), Float(v.High)
+		out.Expected, out.Low, out.High = v1.Float(v.Expected), v1.Float(v.Low), v1.Float(v.High)
 	}
 	return out
 }
@@ -105,10 +106,10 @@ type thinned struct {
 	limit int
 
 	added  int
-	done   []ExpectedReading
+	done   []v1.ExpectedReading
 	open   bool // there are readings of bucket
 	bucket int64
-	kept   [3]ExpectedReading
+	kept   [3]v1.ExpectedReading
 }
 
 func (t *thinned) within(time int64) bool { return t.open && time/t.step == t.bucket }
@@ -122,13 +123,13 @@ func (t *thinned) room(time int64) bool {
 }
 
 // add takes a reading for which there is room.
-func (t *thinned) add(r ExpectedReading) {
+func (t *thinned) add(r v1.ExpectedReading) {
 	t.added++
 	switch lowest, highest, surprising := &t.kept[0], &t.kept[1], &t.kept[2]; {
 	case t.step == 0:
 		t.done = append(t.done, r)
 	case !t.open:
-		t.open, t.bucket, t.kept = true, int64(r.Time)/t.step, [...]ExpectedReading{r, r, r}
+		t.open, t.bucket, t.kept = true, int64(r.Time)/t.step, [...]v1.ExpectedReading{r, r, r}
 	default:
 		if !r.Invalid && (r.Value < lowest.Value || lowest.Invalid) {
 			*lowest = r
@@ -143,13 +144,13 @@ func (t *thinned) add(r ExpectedReading) {
 }
 
 // end closes the last bucket, and returns all.
-func (t *thinned) end() []ExpectedReading {
+func (t *thinned) end() []v1.ExpectedReading {
 	if t.open {
 		kept := t.kept[:]
-		slices.SortFunc(kept, func(a, b ExpectedReading) int {
+		slices.SortFunc(kept, func(a, b v1.ExpectedReading) int {
 			return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Value, b.Value))
 		})
-		t.done = append(t.done, slices.CompactFunc(kept, func(a, b ExpectedReading) bool { return a.Time == b.Time && a.Value == b.Value })...)
+		t.done = append(t.done, slices.CompactFunc(kept, func(a, b v1.ExpectedReading) bool { return a.Time == b.Time && a.Value == b.Value })...)
 		t.open = false
 	}
 	return t.done

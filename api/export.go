@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -42,7 +43,7 @@ func (s *Server) exportRoute(mux *http.ServeMux) {
 
 // exportWriter encodes the rows of an export. Nothing is complete before Close.
 type exportWriter interface {
-	Write(d *Device, points []store.Point) error
+	Write(d *v1.Device, points []store.Point) error
 	Close() error
 }
 
@@ -111,7 +112,7 @@ func (s *Server) getExport(w http.ResponseWriter, r *http.Request, p *params) er
 	if overflow {
 		out = overflowExport{out, attributes[:len(attributes)-1]}
 	}
-	write := func(d *Device, points []store.Point) error {
+	write := func(d *v1.Device, points []store.Point) error {
 		labeler.Label(d.ID, points)
 		return out.Write(d, points)
 	}
@@ -157,7 +158,7 @@ func newCSVExport(w io.Writer, columns exportColumns) *csvExport {
 	return &csvExport{rows, columns}
 }
 
-func (c *csvExport) Write(d *Device, points []store.Point) error {
+func (c *csvExport) Write(d *v1.Device, points []store.Point) error {
 	var end []byte
 	for _, name := range c.columns.attributes {
 		value := d.Attributes[name]
@@ -167,7 +168,7 @@ func (c *csvExport) Write(d *Device, points []store.Point) error {
 			end = append(end, quoteCSV(value)...)
 		}
 	}
-	if len(c.rows.quoted) > ReadingsLimitMax { // sensor names are not bounded across devices
+	if len(c.rows.quoted) > v1.ReadingsLimitMax { // sensor names are not bounded across devices
 		clear(c.rows.quoted)
 	}
 	c.rows.readingsCSV(points, string(quoteCSV(d.ID))+",", string(append(end, '\n')), c.columns.marked)

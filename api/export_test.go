@@ -13,6 +13,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 )
@@ -23,7 +24,7 @@ type exportReader struct {
 	fail func(q store.Query) error
 }
 
-func (r exportReader) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device, error) {
+func (r exportReader) Devices(ctx context.Context, q api.DeviceQuery) ([]v1.Device, error) {
 	found, err := r.Reader.Devices(ctx, q)
 	for i := range found {
 		if found[i].ID == "d" {
@@ -101,7 +102,7 @@ func TestExportIsCompleteOrAborted(t *testing.T) {
 func wantCompleteOrAborted(t *testing.T, change ...func(*api.Backend)) {
 	var failure atomic.Pointer[error] // of the next query that continues a device
 	n := startExport(t, func(q store.Query) error {
-		if q.After != nil || q.From > api.ReadingsLimitMax/2 {
+		if q.After != nil || q.From > v1.ReadingsLimitMax/2 {
 			if err := failure.Swap(nil); err != nil {
 				return *err
 			}
@@ -110,7 +111,7 @@ func wantCompleteOrAborted(t *testing.T, change ...func(*api.Backend)) {
 	}, change...)
 	total := 0
 	for i := range 40 {
-		points := make([]store.Point, map[int]int{20: api.ReadingsLimitMax / 16, 21: api.ReadingsLimitMax + 9000}[i]+i%2)
+		points := make([]store.Point, map[int]int{20: v1.ReadingsLimitMax / 16, 21: v1.ReadingsLimitMax + 9000}[i]+i%2)
 		for j := range points {
 			points[j] = store.Point{Time: int64(j), Sensor: "s", Value: float64(j)}
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -60,14 +61,14 @@ func (e *exportScan) namedAttributes(ctx context.Context, list string) ([]string
 // eachAttributeName visits the attribute names of the selected devices, and refuses unknown ones.
 func (e *exportScan) eachAttributeName(ctx context.Context, visit func(names []string, devices int)) error {
 	if e.sel.ids != nil {
-		if err := e.devices(ctx, func([]Device) error { return nil }); err != nil {
+		if err := e.devices(ctx, func([]v1.Device) error { return nil }); err != nil {
 			return err
 		}
 	}
 	if err := e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) }); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	return e.devices(ctx, func(page []Device) error {
+	return e.devices(ctx, func(page []v1.Device) error {
 		for i := range page {
 			visit(slices.Collect(maps.Keys(page[i].Attributes)), 1)
 		}
@@ -112,7 +113,7 @@ type overflowExport struct {
 	columns []string // the other attribute columns, sorted
 }
 
-func (e overflowExport) Write(d *Device, points []store.Point) error {
+func (e overflowExport) Write(d *v1.Device, points []store.Point) error {
 	own, others := map[string]string{}, map[string]string{}
 	for name, value := range d.Attributes {
 		if _, ok := slices.BinarySearch(e.columns, name); ok {
@@ -125,5 +126,5 @@ func (e overflowExport) Write(d *Device, points []store.Point) error {
 		object, _ := json.Marshal(others) // strings always encode
 		own[otherAttributes] = string(object)
 	}
-	return e.exportWriter.Write(&Device{ID: d.ID, Attributes: own}, points)
+	return e.exportWriter.Write(&v1.Device{ID: d.ID, Attributes: own}, points)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress/zstd"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -95,7 +96,7 @@ func newParquetExport(w io.Writer, columns exportColumns) *parquetExport {
 	return &parquetExport{w: writer, columns: columns, groupMax: exportGroupCells / len(names), names: map[string]*nameCells{}}
 }
 
-func (e *parquetExport) Write(d *Device, points []store.Point) error {
+func (e *parquetExport) Write(d *v1.Device, points []store.Point) error {
 	for _, name := range e.columns.attributes {
 		e.textBytes += len(d.Attributes[name])
 	}
@@ -129,7 +130,7 @@ func (e *parquetExport) Write(d *Device, points []store.Point) error {
 }
 
 // deviceCell returns the value of a column that is the same for all readings of a device.
-func (e *parquetExport) deviceCell(d *Device, column int) (v parquet.Value, ok bool) {
+func (e *parquetExport) deviceCell(d *v1.Device, column int) (v parquet.Value, ok bool) {
 	if column == 0 {
 		return parquet.ByteArrayValue([]byte(d.ID)), true
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/query/export"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
@@ -42,7 +43,7 @@ func (e *exportScan) checkClosing() error {
 
 // isUnavailable covers the errors of this node and those of shards.
 func isUnavailable(err error) bool {
-	return errors.Is(err, ErrUnavailable) || errors.Is(err, store.ErrUnavailable)
+	return errors.Is(err, v1.ErrUnavailable) || errors.Is(err, store.ErrUnavailable)
 }
 
 // read runs one query. An export can last for hours, so it does not hold up a resize between queries. Once the response
@@ -66,13 +67,13 @@ func (e *exportScan) read(ctx context.Context, query func() error) error {
 }
 
 // devices calls visit with each page of the selected devices.
-func (e *exportScan) devices(ctx context.Context, visit func([]Device) error) error {
+func (e *exportScan) devices(ctx context.Context, visit func([]v1.Device) error) error {
 	q := DeviceQuery{Limit: devicesListed, Where: e.sel.where, Now: e.sel.now}
 	if e.sel.ids != nil {
 		q.IDs, q.Limit = e.sel.ids, len(e.sel.ids)
 	}
 	for {
-		var page []Device
+		var page []v1.Device
 		err := e.read(ctx, func() (err error) {
 			page, err = e.s.backend.Reader.Devices(ctx, q)
 			return err
@@ -91,8 +92,8 @@ func (e *exportScan) devices(ctx context.Context, visit func([]Device) error) er
 }
 
 // run calls write with all readings, in the order of device and time. An interrupted stream is resumed.
-func (e *exportScan) run(ctx context.Context, write func(*Device, []store.Point) error) error {
-	var device Device
+func (e *exportScan) run(ctx context.Context, write func(*v1.Device, []store.Point) error) error {
+	var device v1.Device
 	var deadline time.Time
 	for attempt := 0; ; attempt++ {
 		if err := e.read(ctx, func() error { return nil }); err != nil { // waits for a resize, which a stream does not hold up
@@ -116,8 +117,8 @@ func (e *exportScan) run(ctx context.Context, write func(*Device, []store.Point)
 }
 
 // runByDevice serves while some shards run an earlier release.
-func (e *exportScan) runByDevice(ctx context.Context, write func(*Device, []store.Point) error) error {
-	return e.devices(ctx, func(devices []Device) (err error) {
+func (e *exportScan) runByDevice(ctx context.Context, write func(*v1.Device, []store.Point) error) error {
+	return e.devices(ctx, func(devices []v1.Device) (err error) {
 		for i := 0; i < len(devices) && err == nil; i++ {
 			if devices[i].ID >= e.stream.Start.Device {
 				err = e.writeDevice(ctx, &devices[i], write)
@@ -127,9 +128,9 @@ func (e *exportScan) runByDevice(ctx context.Context, write func(*Device, []stor
 	})
 }
 
-func (e *exportScan) writeDevice(ctx context.Context, d *Device, write func(*Device, []store.Point) error) error {
+func (e *exportScan) writeDevice(ctx context.Context, d *v1.Device, write func(*v1.Device, []store.Point) error) error {
 	q := e.query
-	if q.Device, q.Limit = d.ID, ReadingsLimitMax; d.ID == e.stream.Start.Device {
+	if q.Device, q.Limit = d.ID, v1.ReadingsLimitMax; d.ID == e.stream.Start.Device {
 		q.From = e.stream.Start.Time
 	}
 	for {
@@ -138,7 +139,7 @@ func (e *exportScan) writeDevice(ctx context.Context, d *Device, write func(*Dev
 			points, err = e.s.sensorReadings(ctx, q, e.sensors)
 			return err
 		})
-		if errors.Is(err, ErrNotFound) { // it has only attributes, or was deleted meanwhile
+		if errors.Is(err, v1.ErrNotFound) { // it has only attributes, or was deleted meanwhile
 			return nil
 		}
 		if err != nil || len(points) == 0 {

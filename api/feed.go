@@ -146,7 +146,7 @@ func feedQuery(p *params) consumers.Query {
 		q.Limit = p.limit(consumers.LimitMax)
 	}
 	if q.Cursor, err = consumers.ParseCursor(p.query.Get("cursor")); err != nil {
-		p.problem("%s", withoutKind(err, ErrInvalid))
+		p.problem("%s", withoutKind(err, v1.ErrInvalid))
 	}
 	if wait := p.query.Get("wait"); wait != "" {
 		if q.Wait, err = time.ParseDuration(wait); err != nil || q.Wait < 0 || q.Wait > feedWaitMax {
@@ -210,13 +210,13 @@ func feedConsumerOf(c *consumers.Consumer, now time.Time) v1.FeedConsumer {
 		out.State = v1.FeedAtRisk
 	}
 	if !c.Expires.IsZero() {
-		out.Expires = new(Time(c.Expires.UnixMicro()))
+		out.Expires = new(v1.Time(c.Expires.UnixMicro()))
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.Shards)) {
 		l := c.Shards[id]
 		shard := v1.FeedConsumerShard{Shard: id, Index: l.Index, LagRecords: l.Records, Dropped: l.Dropped}
 		if l.Oldest != 0 {
-			shard.Oldest = new(Time(l.Oldest))
+			shard.Oldest = new(v1.Time(l.Oldest))
 		}
 		out.Shards = append(out.Shards, shard)
 	}

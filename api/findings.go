@@ -17,6 +17,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -28,7 +29,7 @@ import (
 type Findings interface {
 	// PostFindings returns what became of each, in their order, when that is on disk in a quorum. After an error some may
 	// have been taken. Repeating it is harmless.
-	PostFindings(ctx context.Context, list []telemetry.Anomaly) ([]FindingResult, error)
+	PostFindings(ctx context.Context, list []telemetry.Anomaly) ([]v1.FindingResult, error)
 }
 
 const (
@@ -43,14 +44,14 @@ func (s *Server) findingRoutes(mux *http.ServeMux) {
 	if s.backend.Findings == nil {
 		return
 	}
-	one := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Finding](), true, "Finding")
+	one := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[v1.Finding](), true, "Finding")
 	// Findings are data, like telemetry. As acts of an operator, those of one day would push all others out of the audit log.
 	s.plain(mux, auth.Telemetry, huma.Operation{
 		OperationID: "post-findings", Method: http.MethodPost, Path: "/api/v1/anomalies", Summary: "Report anomalies found by an external detector",
 		Description: "Accepts up to 1,000 findings, each identified by source, device, sensor and opened. Post a finding again to raise its severity, or with closed to close it. " +
 			"Requests are idempotent, so resend all findings after a 503. Returns 422 if all are rejected.",
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one}}}}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[FindingResults](s, "Stored durably on a quorum of replicas")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.FindingResults](s, "Stored durably on a quorum of replicas")},
 	}, s.postFindings)
 }
 
@@ -72,11 +73,11 @@ func (s *Server) postFindings(w http.ResponseWriter, r *http.Request, p *params)
 	if err != nil {
 		return err
 	}
-	if len(results) > 0 && !slices.ContainsFunc(results, func(f FindingResult) bool { return f.Outcome != FindingRefused }) {
+	if len(results) > 0 && !slices.ContainsFunc(results, func(f v1.FindingResult) bool { return f.Outcome != v1.FindingRefused }) {
 		return newProblem(http.StatusUnprocessableEntity, "no findings were accepted; finding 1: %s", results[0].Reason)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = marshalBody(w, FindingResults{Findings: notNil(results)}) // the client is gone if this fails
+	_ = marshalBody(w, v1.FindingResults{Findings: notNil(results)}) // the client is gone if this fails
 	return nil
 }
 
@@ -103,10 +104,10 @@ func readFindings(body []byte, now time.Time) (list []telemetry.Anomaly, err err
 		_, _ = in.Token() // it is there
 	}
 	for in.More() && in.InputOffset() < int64(len(body)) { // More is also true at the end of an unclosed array
-		if len(list) == FindingsMax {
-			return nil, newProblem(http.StatusRequestEntityTooLarge, "more than %d findings: send them in several requests", FindingsMax)
+		if len(list) == v1.FindingsMax {
+			return nil, newProblem(http.StatusRequestEntityTooLarge, "more than %d findings: send them in several requests", v1.FindingsMax)
 		}
-		var f Finding
+		var f v1.Finding
 		if err = in.Decode(&f); err != nil {
 			err = findingSyntax(err)
 		} else {
@@ -138,11 +139,11 @@ func findingSyntax(err error) error {
 	return fmt.Errorf("%.300s", err.Error())
 }
 
-func checkFinding(f *Finding, now time.Time) error {
+func checkFinding(f *v1.Finding, now time.Time) error {
 	line := func(text string, most int) bool {
 		return len(text) <= most && !strings.ContainsFunc(text, unicode.IsControl)
 	}
-	latest := Time(now.Add(findingAheadMax).UnixMicro())
+	latest := v1.Time(now.Add(findingAheadMax).UnixMicro())
 	switch {
 	case !telemetry.ValidSource(f.Source) || strings.EqualFold(f.Source, telemetry.OwnSource):
 		return fmt.Errorf("invalid source %.80q: use up to %d letters, digits, dots, hyphens and underscores; %q is reserved", f.Source, telemetry.SourceBytesMax, telemetry.OwnSource)
@@ -167,7 +168,7 @@ func checkFinding(f *Finding, now time.Time) error {
 }
 
 // findingAnomaly is a finding that has been checked.
-func findingAnomaly(f *Finding) telemetry.Anomaly {
+func findingAnomaly(f *v1.Finding) telemetry.Anomaly {
 	a := telemetry.Anomaly{
 		ID: telemetry.FindingID(f.Source, f.DeviceID, f.Sensor, int64(*f.Opened)), Device: f.DeviceID, Sensor: f.Sensor, Opened: int64(*f.Opened),
 		Severity: *f.Severity, Cause: cmp.Or(f.Cause, "finding"),

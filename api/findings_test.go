@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 var findingsNow = time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC)
@@ -49,7 +51,7 @@ func TestWhatIsWrongWithAFindingIsNamed(t *testing.T) {
 		with(`"cause":"\u001b[2J"`):             "control characters",
 		with(`"sensor":"` + strings.Repeat("s", 129) + `"`): "128 bytes",
 		with(`"low":2,"high":1`):                            "low is above high",
-		strings.Repeat(findingExample, FindingsMax+1):       "several requests",
+		strings.Repeat(findingExample, v1.FindingsMax+1):    "several requests",
 	} {
 		if list, err := readFindings([]byte(body), findingsNow); err == nil || list != nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.150s: error %v, want %q in it", body, err, want)

@@ -11,26 +11,28 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
 // Firmware has the artefacts and the keys that sign them. It is implemented by *firmware.Library, which has the contracts.
 type Firmware interface {
-	Keys(ctx context.Context) []firmware.Key
-	AddKey(ctx context.Context, k firmware.Key) (firmware.Key, error)
+	Keys(ctx context.Context) []manifest.Key
+	AddKey(ctx context.Context, k manifest.Key) (manifest.Key, error)
 	RemoveKey(ctx context.Context, name string) error
-	List(ctx context.Context) []*firmware.Artefact
+	List(ctx context.Context) []*manifest.Artefact
 	Holders(ctx context.Context) map[string][]string
-	Find(ctx context.Context, name string) (*firmware.Artefact, error)
-	Known(name string) *firmware.Artefact
-	Upload(ctx context.Context, a firmware.Artefact, body io.Reader) (*firmware.Artefact, error)
+	Find(ctx context.Context, name string) (*manifest.Artefact, error)
+	Known(name string) *manifest.Artefact
+	Upload(ctx context.Context, a manifest.Artefact, body io.Reader) (*manifest.Artefact, error)
 	Delete(ctx context.Context, name string) error
-	Open(ctx context.Context, a *firmware.Artefact) *blob.Reader
-	Link(base string, a *firmware.Artefact, now time.Time) string
-	CheckLink(a *firmware.Artefact, token string, now time.Time) error
+	Open(ctx context.Context, a *manifest.Artefact) *blob.Reader
+	Link(base string, a *manifest.Artefact, now time.Time) string
+	CheckLink(a *manifest.Artefact, token string, now time.Time) error
 }
 
 const (
@@ -42,7 +44,7 @@ const (
 // firmwareError gives an error of package firmware its status.
 func firmwareError(err error) error {
 	switch {
-	case errors.Is(err, firmware.ErrConflict):
+	case errors.Is(err, manifest.ErrConflict):
 		return newProblem(http.StatusConflict, "%v", err)
 	case errors.Is(err, firmware.ErrLink), errors.Is(err, firmware.ErrNotAssigned):
 		return newProblem(http.StatusForbidden, "%v", err)
@@ -64,18 +66,18 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 	s.firmwareKeyRoutes(f)
 	s.downloadRoutes(mux)
 	register(s, auth.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "List firmware for OTA updates", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (FirmwareList, error) {
-			out, holders := FirmwareList{Artefacts: []FirmwareArtefact{}}, f.Holders(ctx)
+		func(ctx context.Context, _ *params) (v1.FirmwareList, error) {
+			out, holders := v1.FirmwareList{Artefacts: []v1.FirmwareArtefact{}}, f.Holders(ctx)
 			for _, a := range f.List(ctx) {
-				out.Artefacts = append(out.Artefacts, FirmwareArtefact{Artefact: *a, Nodes: notNil(holders[a.SHA256])})
+				out.Artefacts = append(out.Artefacts, v1.FirmwareArtefact{Artefact: *a, Nodes: notNil(holders[a.SHA256])})
 			}
 			return out, nil
 		})
 	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "Get a firmware version with a download link", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
-		func(ctx context.Context, p *params) (FirmwareArtefact, error) {
+		func(ctx context.Context, p *params) (v1.FirmwareArtefact, error) {
 			a, err := f.Find(ctx, p.artefact())
 			if err != nil {
-				return FirmwareArtefact{}, err
+				return v1.FirmwareArtefact{}, err
 			}
 			return s.showArtefact(ctx, a), nil
 		})
@@ -90,7 +92,7 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 			queryParam("stream", "MQTT stream name", stringSchema()),
 			queryParam("document", "job document template for rollouts, with placeholders such as ${url}, ${stream} and ${size}", stringSchema())),
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octets: {}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[FirmwareArtefact](s, "Stored durably; survives the loss of a zone")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.FirmwareArtefact](s, "Stored durably; survives the loss of a zone")},
 	}, s.uploadFirmware)
 	s.act(auth.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout uses", Parameters: artefactParams()},
 		func(ctx context.Context, p *params) error { return firmwareError(f.Delete(ctx, p.artefact())) })
@@ -99,17 +101,17 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 func (s *Server) firmwareKeyRoutes(f Firmware) {
 	const path = firmwarePath + "/keys"
 	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "List trusted firmware signing keys", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (FirmwareKeyList, error) {
-			out := FirmwareKeyList{Keys: []FirmwareKey{}}
+		func(ctx context.Context, _ *params) (v1.FirmwareKeyList, error) {
+			out := v1.FirmwareKeyList{Keys: []v1.FirmwareKey{}}
 			for _, k := range f.Keys(ctx) {
-				out.Keys = append(out.Keys, FirmwareKey(k))
+				out.Keys = append(out.Keys, v1.FirmwareKey(k))
 			}
 			return out, nil
 		})
 	receive(s, auth.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Trust a firmware signing key", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, in *FirmwareKey) (FirmwareKey, error) {
-			k, err := f.AddKey(ctx, firmware.Key(*in))
-			return FirmwareKey(k), firmwareError(err)
+		func(ctx context.Context, in *v1.FirmwareKey) (v1.FirmwareKey, error) {
+			k, err := f.AddKey(ctx, manifest.Key(*in))
+			return v1.FirmwareKey(k), firmwareError(err)
 		})
 	s.act(auth.Admin, huma.Operation{
 		OperationID: "remove-firmware-key", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Remove a signing key; firmware signed with it is no longer served to devices",
@@ -117,9 +119,9 @@ func (s *Server) firmwareKeyRoutes(f Firmware) {
 	}, func(ctx context.Context, p *params) error { return f.RemoveKey(ctx, p.path("name")) })
 }
 
-func (s *Server) showArtefact(ctx context.Context, a *firmware.Artefact) FirmwareArtefact {
+func (s *Server) showArtefact(ctx context.Context, a *manifest.Artefact) v1.FirmwareArtefact {
 	f := s.backend.Firmware
-	out := FirmwareArtefact{Artefact: *a, Nodes: notNil(f.Holders(ctx)[a.SHA256])}
+	out := v1.FirmwareArtefact{Artefact: *a, Nodes: notNil(f.Holders(ctx)[a.SHA256])}
 	if a.Trusted() == nil {
 		out.URL = f.Link("", a, clock.Now())
 	}
@@ -127,8 +129,8 @@ func (s *Server) showArtefact(ctx context.Context, a *firmware.Artefact) Firmwar
 }
 
 func (s *Server) uploadFirmware(w http.ResponseWriter, r *http.Request, p *params) error {
-	a := firmware.Artefact{File: p.query.Get("file"), Stream: p.query.Get("stream"), Document: p.query.Get("document")}
-	a.Manifest = firmware.Manifest{Model: p.path("model"), Version: p.path("version"), Size: r.ContentLength, SHA256: p.query.Get("sha256")}
+	a := manifest.Artefact{File: p.query.Get("file"), Stream: p.query.Get("stream"), Document: p.query.Get("document")}
+	a.Manifest = manifest.Manifest{Model: p.path("model"), Version: p.path("version"), Size: r.ContentLength, SHA256: p.query.Get("sha256")}
 	var err error
 	if size := p.query.Get("size"); size != "" || a.Size < 0 {
 		if a.Size, err = strconv.ParseInt(size, 10, 64); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -14,20 +15,20 @@ import (
 // Fleet has the groups, states and health of devices. ErrConflict says that some node is of a version without them.
 type Fleet interface {
 	// Groups counts the devices, and lists the groups by name.
-	Groups(context.Context) (GroupList, error)
+	Groups(context.Context) (v1.GroupList, error)
 	// Regroup puts devices into a group, making those that are not known, or takes them out. After an error some may be done; a repeat is
 	// harmless.
-	Regroup(ctx context.Context, group string, devices []string, member bool) (FleetChange, error)
+	Regroup(ctx context.Context, group string, devices []string, member bool) (v1.FleetChange, error)
 	// SetState does the same with their state.
-	SetState(context.Context, StatesRequest) (FleetChange, error)
+	SetState(context.Context, v1.StatesRequest) (v1.FleetChange, error)
 	// Health is Reader.Devices, with those that have nothing but credentials. IDs count without Latest.
-	Health(context.Context, DeviceQuery) ([]DeviceHealth, error)
+	Health(context.Context, DeviceQuery) ([]v1.DeviceHealth, error)
 	// CountDevices is the number of those that Reader.Devices lists for Where, Search and Registered.
 	CountDevices(context.Context, DeviceQuery) (int, error)
 	// HealthRules lists the rules by name.
-	HealthRules(context.Context) ([]HealthRule, error)
+	HealthRules(context.Context) ([]v1.HealthRule, error)
 	// PutHealthRule makes or replaces one; ErrInvalid says what is wrong with it.
-	PutHealthRule(ctx context.Context, name string, rule HealthRuleRequest) error
+	PutHealthRule(ctx context.Context, name string, rule v1.HealthRuleRequest) error
 	// RemoveHealthRule removes one, whose anomalies close; ErrNotFound when there is none.
 	RemoveHealthRule(ctx context.Context, name string) error
 }
@@ -37,8 +38,8 @@ const idsBodyBytesMax = 256 << 10
 
 // checkedIDs are the devices of a body, each once.
 func checkedIDs(ids []string) ([]string, error) {
-	if len(ids) == 0 || len(ids) > DevicesMax {
-		return nil, invalid("devices lists %d ids: use 1 to %d per request", len(ids), DevicesMax)
+	if len(ids) == 0 || len(ids) > v1.DevicesMax {
+		return nil, invalid("devices lists %d ids: use 1 to %d per request", len(ids), v1.DevicesMax)
 	}
 	for _, id := range ids {
 		if !telemetry.ValidDeviceID(id) {
@@ -82,10 +83,10 @@ func (s *Server) fleetRoutes() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "groups", Method: http.MethodGet, Path: "/api/v1/groups", Summary: "List groups with device counts by state", DefaultStatus: http.StatusOK,
 		Description: `A group is an entry in the fleet.group attribute and exists while it has members. GET /api/v1/health?where=group="NAME" lists the members.`,
-	}, func(ctx context.Context, _ *params) (GroupList, error) {
+	}, func(ctx context.Context, _ *params) (v1.GroupList, error) {
 		release, err := s.acquireRead(ctx)
 		if err != nil {
-			return GroupList{}, err
+			return v1.GroupList{}, err
 		}
 		defer release()
 		list, err := listGroups(ctx, f)
@@ -105,13 +106,13 @@ func (s *Server) membersRoute(verb, summary string, member bool) {
 		OperationID: verb + "-members", Method: http.MethodPost, Path: "/api/v1/groups/{name}/" + verb, Summary: summary,
 		Description: "Other groups and attributes are unchanged. A failed request may be partly applied; it is safe to retry.",
 		Parameters:  []*huma.Param{pathParam("name", "group name")}, MaxBodyBytes: idsBodyBytesMax,
-	}, func(ctx context.Context, p *params, req *MembersRequest) (FleetChange, error) {
+	}, func(ctx context.Context, p *params, req *v1.MembersRequest) (v1.FleetChange, error) {
 		if err := telemetry.CheckGroup(p.path("name")); err != nil && member { // what has come in as an attribute can be taken out
-			return FleetChange{}, invalid("%v", err)
+			return v1.FleetChange{}, invalid("%v", err)
 		}
 		ids, err := checkedIDs(req.Devices)
 		if err != nil {
-			return FleetChange{}, err
+			return v1.FleetChange{}, err
 		}
 		return s.regroup(ctx, p.path("name"), ids, member)
 	})
@@ -122,24 +123,24 @@ func (s *Server) stateRoutes(f Fleet) {
 	receiveAt(s, auth.Operator, huma.Operation{
 		OperationID: "set-state", Method: http.MethodPut, Path: "/api/v1/devices/{id}/state", Summary: "Suspend, retire or reactivate a device",
 		Description: meaning, Parameters: []*huma.Param{pathParam("id", "device")},
-	}, func(ctx context.Context, p *params, req *StateRequest) (DeviceHealth, error) {
+	}, func(ctx context.Context, p *params, req *v1.StateRequest) (v1.DeviceHealth, error) {
 		id := p.pathDevice()
 		if err := p.err(); err != nil {
-			return DeviceHealth{}, err
+			return v1.DeviceHealth{}, err
 		}
-		if _, err := f.SetState(ctx, StatesRequest{StateRequest: *req, Devices: []string{id}}); err != nil {
-			return DeviceHealth{}, err
+		if _, err := f.SetState(ctx, v1.StatesRequest{StateRequest: *req, Devices: []string{id}}); err != nil {
+			return v1.DeviceHealth{}, err
 		}
 		return healthOf(ctx, f, id)
 	})
 	receive(s, auth.Operator, huma.Operation{
 		OperationID: "set-states", Method: http.MethodPost, Path: "/api/v1/device-states", Summary: "Suspend, retire or reactivate multiple devices",
 		Description: meaning + " A failed request may be partly applied; it is safe to retry.", DefaultStatus: http.StatusOK, MaxBodyBytes: idsBodyBytesMax,
-	}, func(ctx context.Context, req *StatesRequest) (FleetChange, error) {
+	}, func(ctx context.Context, req *v1.StatesRequest) (v1.FleetChange, error) {
 		ids, err := checkedIDs(req.Devices)
 		if err != nil {
-			return FleetChange{}, err
+			return v1.FleetChange{}, err
 		}
-		return f.SetState(ctx, StatesRequest{StateRequest: req.StateRequest, Devices: ids})
+		return f.SetState(ctx, v1.StatesRequest{StateRequest: req.StateRequest, Devices: ids})
 	})
 }

@@ -94,7 +94,7 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 	}
 	f, err := forecast.Compute(ctx, &storedSeries{s, device, sensor, declared, end}, options)
 	if short, ok := errors.AsType[*forecast.HistoryError](err); ok && short.Step == 0 && short.Readings == 0 &&
-		!slices.ContainsFunc(d.Latest, func(r Reading) bool { return r.Sensor == sensor }) {
+		!slices.ContainsFunc(d.Latest, func(r v1.Reading) bool { return r.Sensor == sensor }) {
 		return v1.Forecast{}, newProblem(http.StatusNotFound, "device %s has no numeric sensor %.140q", device, sensor)
 	}
 	if short, ok := errors.AsType[*forecast.HistoryError](err); ok && short.Readings == 0 {
@@ -112,24 +112,24 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 func ForecastOf(device, sensor string, f *forecast.Forecast) v1.Forecast {
 	out := v1.Forecast{
 		DeviceID: device, Sensor: sensor, Kind: string(f.Kind), HorizonSeconds: f.Horizon.Seconds(), StepSeconds: f.Step.Seconds(), Means: f.Means,
-		HistorySeconds: f.History.Seconds(), Resets: f.Resets, Outliers: f.Outliers, LatestTime: Time(f.Latest.Time), LatestValue: Float(f.Latest.Value),
+		HistorySeconds: f.History.Seconds(), Resets: f.Resets, Outliers: f.Outliers, LatestTime: v1.Time(f.Latest.Time), LatestValue: v1.Float(f.Latest.Value),
 		Points: make([]v1.ForecastPoint, len(f.Points)),
 	}
 	for i, p := range f.Points {
-		out.Points[i] = v1.ForecastPoint{Time: Time(p.Time), Value: Float(p.Value), Low80: Float(p.Low80), High80: Float(p.High80), Low95: Float(p.Low95), High95: Float(p.High95)}
+		out.Points[i] = v1.ForecastPoint{Time: v1.Time(p.Time), Value: v1.Float(p.Value), Low80: v1.Float(p.Low80), High80: v1.Float(p.High80), Low95: v1.Float(p.Low95), High95: v1.Float(p.High95)}
 	}
 	c := f.Crossing
 	if c == nil {
 		return out
 	}
-	at := func(d *time.Duration) *Time {
+	at := func(d *time.Duration) *v1.Time {
 		if d == nil {
 			return nil
 		}
-		return new(out.LatestTime + Time(d.Microseconds()))
+		return new(out.LatestTime + v1.Time(d.Microseconds()))
 	}
 	out.Threshold = &v1.ForecastThreshold{
-		Value: Float(c.Value), Direction: "below", Time: at(c.Expected),
+		Value: v1.Float(c.Value), Direction: "below", Time: at(c.Expected),
 		Earliest80: at(c.Earliest80), Latest80: at(c.Latest80), Earliest95: at(c.Earliest95), Latest95: at(c.Latest95),
 	}
 	if c.Above {

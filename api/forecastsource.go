@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/model/forecast"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
@@ -14,7 +15,7 @@ import (
 )
 
 // invalidReadingsMax bounds the search for valid readings to about a second.
-const invalidReadingsMax = 5 * ReadingsLimitMax
+const invalidReadingsMax = 5 * v1.ReadingsLimitMax
 
 // storedSeries is the forecast.Source of a sensor's valid numbers before a time.
 type storedSeries struct {
@@ -49,7 +50,7 @@ func (s *storedSeries) latestIn(ctx context.Context, from, to int64, n int) ([]f
 			return valid, nil
 		}
 		q.After = &points[len(points)-1]
-		q.Limit = min(2*q.Limit, ReadingsLimitMax)
+		q.Limit = min(2*q.Limit, v1.ReadingsLimitMax)
 	}
 	return nil, invalid("sensor %.140q has over %d invalid readings after %s: check its declaration, or set an earlier at",
 		s.sensor, invalidReadingsMax, time.UnixMicro(q.After.Time).UTC().Format(time.RFC3339))
@@ -107,7 +108,7 @@ func (s *storedSeries) validMeans(ctx context.Context, a store.Aggregate) (map[i
 	}
 	q := aggregate.Query{
 		Selection: aggregate.Selection{IDs: []string{s.device}, Now: time.Now().UnixMicro()},
-		Funcs:     funcs, Sensors: []string{s.sensor}, From: a.From, To: a.To, Step: a.StepMicros, Limit: ReadingsLimitMax,
+		Funcs:     funcs, Sensors: []string{s.sensor}, From: a.From, To: a.To, Step: a.StepMicros, Limit: v1.ReadingsLimitMax,
 	}
 	means := map[int64]float64{}
 	for {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
@@ -131,7 +132,7 @@ func (c roleCheck) explain(err error) error {
 	return refusalProblem(refusal)
 }
 
-func refusalProblem(refusal *httpauth.Refusal) *Problem {
+func refusalProblem(refusal *httpauth.Refusal) *v1.Problem {
 	p := newProblem(refusal.Status, "%s", refusal.Text)
 	p.RetryAfter = refusal.RetryAfter
 	return p

@@ -14,13 +14,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
-func healthOf(ctx context.Context, f Fleet, id string) (DeviceHealth, error) {
+func healthOf(ctx context.Context, f Fleet, id string) (v1.DeviceHealth, error) {
 	found, err := f.Health(ctx, DeviceQuery{IDs: []string{id}, Now: clock.Micros(time.Now())})
 	switch {
 	case err != nil:
-		return DeviceHealth{}, err
+		return v1.DeviceHealth{}, err
 	case len(found) == 0:
-		return DeviceHealth{}, fmt.Errorf("device %q: %w", id, ErrNotFound)
+		return v1.DeviceHealth{}, fmt.Errorf("device %q: %w", id, v1.ErrNotFound)
 	}
 	return found[0], nil
 }
@@ -29,10 +29,10 @@ func (s *Server) healthRoutes(f Fleet) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device-health", Method: http.MethodGet, Path: "/api/v1/devices/{id}/health", Summary: "Get a device's state, groups, reporting rate, battery and signal",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (DeviceHealth, error) {
+	}, func(ctx context.Context, p *params) (v1.DeviceHealth, error) {
 		id := p.pathDevice()
 		if err := p.err(); err != nil {
-			return DeviceHealth{}, err
+			return v1.DeviceHealth{}, err
 		}
 		return healthOf(ctx, f, id)
 	})
@@ -40,9 +40,9 @@ func (s *Server) healthRoutes(f Fleet) {
 		OperationID: "fleet-health", Method: http.MethodGet, Path: "/api/v1/health", Summary: "List device health by id, including devices that only have credentials",
 		Parameters: append([]*huma.Param{
 			queryParam("where", `filter expression, such as group = "lamps" and (battery_days < 30 or rate < 6)`, stringSchema()),
-		}, pageParams(ReadingsLimitMax)...), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (list HealthList, err error) {
-		now, limit := time.Now(), p.limit(ReadingsLimitMax)
+		}, pageParams(v1.ReadingsLimitMax)...), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (list v1.HealthList, err error) {
+		now, limit := time.Now(), p.limit(v1.ReadingsLimitMax)
 		q := DeviceQuery{Where: p.query.Get("where"), Now: clock.Micros(now), Limit: limit + 1}
 		if c := p.query.Get("cursor"); c != "" {
 			if q.After, err = decodeDeviceCursor(c); err != nil {
@@ -52,7 +52,7 @@ func (s *Server) healthRoutes(f Fleet) {
 		if _, err := filter.Parse(q.Where, now); err != nil && p.query.Has("where") {
 			p.problem("%v", err)
 		}
-		list.Devices, list.Next, err = listed(ctx, s, p, limit, q, f.Health, func(d *DeviceHealth) string { return encodeDeviceCursor(d.ID) })
+		list.Devices, list.Next, err = listed(ctx, s, p, limit, q, f.Health, func(d *v1.DeviceHealth) string { return encodeDeviceCursor(d.ID) })
 		return list, err
 	})
 }
@@ -60,9 +60,9 @@ func (s *Server) healthRoutes(f Fleet) {
 func (s *Server) healthRuleRoutes(f Fleet) {
 	const path = "/api/v1/health-rules"
 	c := collection{Server: s, path: path, noun: "health-rule", kind: "rule", role: auth.Operator}
-	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []HealthRule) HealthRuleList { return HealthRuleList{Rules: l} })
+	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []v1.HealthRule) v1.HealthRuleList { return v1.HealthRuleList{Rules: l} })
 	setRoute(c, "Create or replace a rule", `Its anomalies have the cause "health: NAME".`,
-		func(ctx context.Context, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
+		func(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error) {
 			return s.saveRule(ctx, f, name, rule)
 		})
 	if rules := s.backend.Abilities.Rules; rules != nil {

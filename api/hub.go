@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -17,7 +18,7 @@ const (
 	hubEventsMax = 4096
 	// hubQueueMax is how far a stream may fall behind before it is cut. One
 	// request may open and close FindingsMax anomalies before a stream gets its turn.
-	hubQueueMax = 2*FindingsMax + 256
+	hubQueueMax = 2*v1.FindingsMax + 256
 )
 
 // Hub is the Events of a node: whoever learns of anomalies publishes them, and
@@ -43,7 +44,7 @@ func NewHub() (*Hub, error) {
 
 // Publish tells every stream of an event. The same event may be published again
 // (after a change of leader), a repeat is harmless.
-func (h *Hub) Publish(kind EventKind, a telemetry.Anomaly) {
+func (h *Hub) Publish(kind v1.EventKind, a telemetry.Anomaly) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -69,7 +70,7 @@ func (h *Hub) Subscribe(after string) (<-chan Event, func()) {
 	from, gap := h.resume(after)
 	sub := make(chan Event, int(h.last-from)+1+hubQueueMax)
 	if gap {
-		sub <- Event{Kind: EventGap}
+		sub <- Event{Kind: v1.EventGap}
 	}
 	for n := from + 1; n <= h.last; n++ {
 		sub <- h.ring[n%hubEventsMax]

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,7 +20,7 @@ func newTestHub(t *testing.T) *Hub {
 
 func publishN(h *Hub, from, to int) {
 	for i := from; i <= to; i++ {
-		h.Publish(EventOpened, telemetry.Anomaly{ID: strconv.Itoa(i)})
+		h.Publish(v1.EventOpened, telemetry.Anomaly{ID: strconv.Itoa(i)})
 	}
 }
 
@@ -69,7 +70,7 @@ func TestHubAdmitsAGap(t *testing.T) {
 		again, cancel := h.Subscribe(after)
 		got, _ := drain(again)
 		cancel()
-		if len(got) != hubEventsMax+1 || got[0].Kind != EventGap || got[0].ID != "" || got[1].Anomaly.ID != "3" {
+		if len(got) != hubEventsMax+1 || got[0].Kind != v1.EventGap || got[0].ID != "" || got[1].Anomaly.ID != "3" {
 			t.Errorf("after %q: got %d events, the first %+v", after, len(got), got[0])
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
@@ -64,10 +65,12 @@ func (b ingestBackend) TraceRefusal(p *telemetry.Publish, reason string) {
 	}
 }
 
-func (ingestBackend) Now() int64                                        { return clock.Micros(time.Now()) }
-func (b ingestBackend) ClusterID() string                               { return b.backend.Cluster.ClusterID() }
-func (b ingestBackend) Ready(ctx context.Context) error                 { return b.backend.Cluster.Ready(ctx) }
-func (b ingestBackend) Problem(ctx context.Context, err error) *Problem { return b.problem(ctx, err) }
+func (ingestBackend) Now() int64                        { return clock.Micros(time.Now()) }
+func (b ingestBackend) ClusterID() string               { return b.backend.Cluster.ClusterID() }
+func (b ingestBackend) Ready(ctx context.Context) error { return b.backend.Cluster.Ready(ctx) }
+func (b ingestBackend) Problem(ctx context.Context, err error) *v1.Problem {
+	return b.problem(ctx, err)
+}
 
 // KeyPrefix keeps a caller with groups from replaying the responses of others.
 func (ingestBackend) KeyPrefix(ctx context.Context) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -32,7 +33,7 @@ func (s *Server) labeler(ctx context.Context, include telemetry.Quality, ids, se
 }
 
 // latestNames lists the series that have a latest value.
-func latestNames(list []Reading) []string {
+func latestNames(list []v1.Reading) []string {
 	names := make([]string, len(list))
 	for i := range list {
 		names[i] = list[i].Sensor
@@ -64,7 +65,7 @@ func (s *Server) taggedReadings(ctx context.Context, q store.Query, sensors []st
 		return nil, nil
 	}
 	d, err := s.backend.Reader.Device(ctx, q.Device)
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return nil, nil
 	}
 	series := resolveSensors(sensors, latestNames(d.AllLatest()))

@@ -12,21 +12,23 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // Jobs has devices do things. It is implemented by *jobs.Service, which says what the methods do.
 type Jobs interface {
-	Create(ctx context.Context, spec jobs.Spec) (jobs.Job, error)
-	Get(ctx context.Context, id string) (jobs.Job, error)
-	List(ctx context.Context, after string, limit int) ([]jobs.Job, error)
+	Create(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error)
+	Get(ctx context.Context, id string) (jobspec.Job, error)
+	List(ctx context.Context, after string, limit int) ([]jobspec.Job, error)
 	Pause(ctx context.Context, id, reason string) error
 	Resume(ctx context.Context, id string) error
 	Advance(ctx context.Context, id string, to int) error
-	SetRate(ctx context.Context, id string, rate jobs.Rate) error
+	SetRate(ctx context.Context, id string, rate jobspec.Rate) error
 	Cancel(ctx context.Context, id, reason string, force bool) error
 	Delete(ctx context.Context, id string, force bool) error
 	Executions(ctx context.Context, id string, q jobs.Selection) ([]executions.Execution, error)
@@ -42,10 +44,10 @@ const (
 	jobWait = 50 * time.Second
 )
 
-func jobExecution(e *executions.Execution) JobExecution {
-	out := JobExecution{
+func jobExecution(e *executions.Execution) v1.JobExecution {
+	out := v1.JobExecution{
 		Job: e.Job, Device: e.Device, Status: e.Status.String(), Attempt: e.Number, Version: e.Version, Behind: e.Behind, Reason: e.Reason,
-		QueuedAt: Time(e.QueuedAt), StartedAt: Time(e.StartedAt), UpdatedAt: Time(e.UpdatedAt), TimesOutAt: Time(e.TimesOutAt),
+		QueuedAt: v1.Time(e.QueuedAt), StartedAt: v1.Time(e.StartedAt), UpdatedAt: v1.Time(e.UpdatedAt), TimesOutAt: v1.Time(e.TimesOutAt),
 	}
 	_ = json.Unmarshal(e.Details, &out.Details) // there are none, or they are texts
 	if e.Earlier != nil {
@@ -54,8 +56,8 @@ func jobExecution(e *executions.Execution) JobExecution {
 	return out
 }
 
-func jobExecutions(list []executions.Execution, next string) JobExecutionList {
-	out := JobExecutionList{Executions: make([]JobExecution, len(list)), Next: next}
+func jobExecutions(list []executions.Execution, next string) v1.JobExecutionList {
+	out := v1.JobExecutionList{Executions: make([]v1.JobExecution, len(list)), Next: next}
 	for i := range list {
 		out.Executions[i] = jobExecution(&list[i])
 	}
@@ -68,7 +70,7 @@ func jobError(err error) error {
 		return newProblem(http.StatusConflict, "%v", err)
 	case errors.Is(err, device.ErrNoMemory):
 		return newProblem(http.StatusInsufficientStorage, "%v", err)
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, v1.ErrNotFound):
 		return newProblem(http.StatusNotFound, "%v: list jobs with GET /api/v1/jobs or sluice job list", err)
 	}
 	return err
@@ -79,33 +81,33 @@ func (s *Server) jobRoutes(mux *http.ServeMux) {
 		return
 	}
 	job := pathParam("job", "job id")
-	spec := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[jobs.Spec](), true, "Spec")
+	spec := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[jobspec.Spec](), true, "Spec")
 	s.plain(mux, auth.Operator, huma.Operation{
 		OperationID: "create-job", Method: http.MethodPost, Path: "/api/v1/jobs", Summary: "Create a job",
 		Description: "Also accepts an AWS IoT Core CreateJob request body. Resubmitting an identical job has no effect; a different job with the same id returns 409.",
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: spec}}},
-		Responses:   map[string]*huma.Response{"200": jsonResponse[CreatedJob](s, "The job, already queued for its first devices")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.CreatedJob](s, "The job, already queued for its first devices")},
 	}, s.createJob)
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "jobs", Method: http.MethodGet, Path: "/api/v1/jobs", Summary: "List jobs with their progress, ordered by id", Parameters: pageParams(JobsLimitMax), DefaultStatus: http.StatusOK,
+		OperationID: "jobs", Method: http.MethodGet, Path: "/api/v1/jobs", Summary: "List jobs with their progress, ordered by id", Parameters: pageParams(v1.JobsLimitMax), DefaultStatus: http.StatusOK,
 	}, s.listJobs)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "job", Method: http.MethodGet, Path: "/api/v1/jobs/{job}", Summary: "Get a job with its progress and reasons for waiting", Parameters: []*huma.Param{job}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (jobs.Job, error) {
+	}, func(ctx context.Context, p *params) (jobspec.Job, error) {
 		j, err := s.backend.Jobs.Get(ctx, p.path("job"))
 		return j, jobError(err)
 	})
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "job-executions", Method: http.MethodGet, Path: "/api/v1/jobs/{job}/executions", Summary: "List a job's executions by device", DefaultStatus: http.StatusOK,
-		Parameters: append([]*huma.Param{job, queryParam("status", "filter by status, such as FAILED", stringSchema())}, pageParams(JobExecutionsLimitMax)...),
+		Parameters: append([]*huma.Param{job, queryParam("status", "filter by status, such as FAILED", stringSchema())}, pageParams(v1.JobExecutionsLimitMax)...),
 	}, s.listJobExecutions)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device-jobs", Method: http.MethodGet, Path: "/api/v1/devices/{id}/jobs", Summary: "List a device's job executions, oldest job first",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (JobExecutionList, error) {
+	}, func(ctx context.Context, p *params) (v1.JobExecutionList, error) {
 		id := p.pathDevice()
 		if err := p.err(); err != nil {
-			return JobExecutionList{}, err
+			return v1.JobExecutionList{}, err
 		}
 		list, err := s.backend.Jobs.OfDevice(ctx, id)
 		return jobExecutions(list, ""), err
@@ -147,7 +149,7 @@ func (s *Server) jobActs(job *huma.Param) {
 		})
 	add("set-job-rate", http.MethodPost, "/rate", "Set a job's rollout rate", []*huma.Param{queryParam("per_minute", "devices per minute; 0 is unlimited", whole)},
 		func(p *params, id string) func(context.Context) error {
-			rate := jobs.Rate{PerMinute: p.needed("per_minute")}
+			rate := jobspec.Rate{PerMinute: p.needed("per_minute")}
 			return func(ctx context.Context) error { return service.SetRate(ctx, id, rate) }
 		})
 	add("cancel-job", http.MethodPost, "/cancel", "Cancel a job's executions that have not started", []*huma.Param{reason, force}, func(p *params, id string) func(context.Context) error {
@@ -206,7 +208,7 @@ func (s *Server) createJob(w http.ResponseWriter, r *http.Request, p *params) er
 		return jobError(err)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = marshalBody(w, CreatedJob{Job: job, Notes: notes}) // the client is gone if this fails
+	_ = marshalBody(w, v1.CreatedJob{Job: job, Notes: notes}) // the client is gone if this fails
 	return nil
 }
 
@@ -222,16 +224,16 @@ func (p *params) behindID() string {
 	return id
 }
 
-func (s *Server) listJobs(ctx context.Context, p *params) (JobList, error) {
-	limit := p.limit(JobsLimitMax)
-	list, next, err := listed(ctx, s, p, limit, p.behindID(), func(ctx context.Context, after string) ([]jobs.Job, error) {
+func (s *Server) listJobs(ctx context.Context, p *params) (v1.JobList, error) {
+	limit := p.limit(v1.JobsLimitMax)
+	list, next, err := listed(ctx, s, p, limit, p.behindID(), func(ctx context.Context, after string) ([]jobspec.Job, error) {
 		return s.backend.Jobs.List(ctx, after, limit+1)
-	}, func(j *jobs.Job) string { return encodeDeviceCursor(j.ID) })
-	return JobList{Jobs: notNil(list), Next: next}, err
+	}, func(j *jobspec.Job) string { return encodeDeviceCursor(j.ID) })
+	return v1.JobList{Jobs: notNil(list), Next: next}, err
 }
 
-func (s *Server) listJobExecutions(ctx context.Context, p *params) (JobExecutionList, error) {
-	limit := p.limit(JobExecutionsLimitMax)
+func (s *Server) listJobExecutions(ctx context.Context, p *params) (v1.JobExecutionList, error) {
+	limit := p.limit(v1.JobExecutionsLimitMax)
 	status, err := executions.ParseStatus(p.query.Get("status"))
 	if err != nil {
 		p.problem("%v", err)

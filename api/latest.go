@@ -8,6 +8,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
@@ -19,20 +20,20 @@ import (
 const headerWithout = "Sluice-Devices-Without-Readings"
 
 func (s *Server) latestRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[DeviceReadingList](s, "The latest reading of each sensor by device time, ordered by device and sensor")
+	ok := jsonResponse[v1.DeviceReadingList](s, "The latest reading of each sensor by device time, ordered by device and sensor")
 	ok.Headers = map[string]*huma.Param{headerWithout: {Description: "requested devices that exist but have no matching readings", Schema: &huma.Schema{Type: huma.TypeString}}}
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	include := queryParam("include", "text returns text states in readings instead of states, and adds the CSV columns text and status", stringSchema())
 	s.plain(mux, auth.Viewer, huma.Operation{
 		OperationID: "latest", Method: http.MethodGet, Path: "/api/v1/latest", Summary: "Get the latest readings of multiple devices; limit counts devices",
 		Parameters: slices.Concat(selectionParams(), []*huma.Param{sensorsParam(), include},
-			pageParams(ReadingsLimitMax), []*huma.Param{afterWriteParam(), formatParam()}),
+			pageParams(v1.ReadingsLimitMax), []*huma.Param{afterWriteParam(), formatParam()}),
 		Responses: map[string]*huma.Response{"200": ok},
 	}, s.getLatest)
 }
 
 func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) error {
-	sel, sensors, limit, after := p.selection(), p.sensors(), p.limit(ReadingsLimitMax), ""
+	sel, sensors, limit, after := p.selection(), p.sensors(), p.limit(v1.ReadingsLimitMax), ""
 	if c := p.query.Get("cursor"); c != "" {
 		var err error
 		if after, err = decodeDeviceCursor(c); err != nil {
@@ -61,25 +62,25 @@ func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) er
 // latestRows is a page of latest values.
 type latestRows struct {
 	parts  []deviceRows[store.Point]
-	states []DeviceReading // the text states, unless they are included in parts
+	states []v1.DeviceReading // the text states, unless they are included in parts
 	// meanings has further JSON members of the rows that have a condition or a unit.
 	meanings map[scan.Ref][]byte
 }
 
-func latestOf(devices []Device, sensors []string, include telemetry.Quality, withTags bool) *latestRows {
+func latestOf(devices []v1.Device, sensors []string, include telemetry.Quality, withTags bool) *latestRows {
 	l := &latestRows{parts: make([]deviceRows[store.Point], len(devices)), meanings: map[scan.Ref][]byte{}}
 	for i := range devices {
 		part := &l.parts[i]
 		part.device = devices[i].ID
 		all, wanted := devices[i].AllLatest(), sensors
-		if withTags && slices.ContainsFunc(all, func(r Reading) bool { return interpret.Base(r.Sensor) != r.Sensor }) {
+		if withTags && slices.ContainsFunc(all, func(r v1.Reading) bool { return interpret.Base(r.Sensor) != r.Sensor }) {
 			wanted = resolveSensors(sensors, latestNames(all))
 		}
 		for _, r := range all {
 			switch {
 			case len(sensors) > 0 && !slices.Contains(wanted, r.Sensor):
 			case r.Text != nil && include == 0:
-				l.states = append(l.states, DeviceReading{DeviceID: part.device, Reading: r})
+				l.states = append(l.states, v1.DeviceReading{DeviceID: part.device, Reading: r})
 			default:
 				part.rows = append(part.rows, pointOf(&r))
 				l.addMeaning(part.device, &r)
@@ -89,7 +90,7 @@ func latestOf(devices []Device, sensors []string, include telemetry.Quality, wit
 	return l
 }
 
-func (l *latestRows) addMeaning(device string, r *Reading) {
+func (l *latestRows) addMeaning(device string, r *v1.Reading) {
 	var members []byte
 	if r.Condition != "" {
 		members = append(append(members, `,"condition":`...), quoteJSON(r.Condition)...)

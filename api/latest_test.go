@@ -9,6 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -33,7 +34,7 @@ func pumps(t *testing.T, n *node) *client.Client {
 func TestLatestReadingsOfManyDevices(t *testing.T) {
 	n := start(t, api.Config{})
 	c := pumps(t, n)
-	list := decode[api.DeviceReadingList](t, n.get("/api/v1/latest?devices=pump-3,nobody,pump-1,pump-3&sensor=level"))
+	list := decode[v1.DeviceReadingList](t, n.get("/api/v1/latest?devices=pump-3,nobody,pump-1,pump-3&sensor=level"))
 	if len(list.Readings) != 2 || list.Readings[0].DeviceID != "pump-1" || list.Readings[1].Value != 30 || list.Readings[1].Time != 1769181886_000_002 || !slices.Equal(list.Unknown, []string{"nobody"}) {
 		t.Errorf("got %+v", list)
 	}
@@ -50,7 +51,7 @@ func TestLatestReadingsOfManyDevices(t *testing.T) {
 			for r, err := range c.Latest(t.Context(), client.LatestQuery{Devices: ids, Sensor: "level", Page: page}) {
 				if err == nil {
 					got = append(got, fmt.Sprint(r.DeviceID, r.Value))
-				} else if !errors.As(err, &unknown) || !errors.Is(err, api.ErrNotFound) {
+				} else if !errors.As(err, &unknown) || !errors.Is(err, v1.ErrNotFound) {
 					t.Fatal(err)
 				}
 			}
@@ -62,7 +63,7 @@ func TestLatestReadingsOfManyDevices(t *testing.T) {
 	if r := n.get("/api/v1/latest?devices=pump-2,nobody,pump-1&sensor=pressure"); r.status != 200 || r.header.Get("Sluice-Devices-Without-Readings") != "pump-1, pump-2" {
 		t.Errorf("devices without the sensor: %d %v", r.status, r.header)
 	}
-	some := decode[api.DeviceReadingList](t, n.get(`/api/v1/latest?sensor=level&where=id+in+("pump-1","pump-4")`))
+	some := decode[v1.DeviceReadingList](t, n.get(`/api/v1/latest?sensor=level&where=id+in+("pump-1","pump-4")`))
 	if len(some.Readings) != 2 || some.Readings[1].DeviceID != "pump-4" || some.Unknown != nil {
 		t.Errorf("an expression selects %+v", some)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -70,24 +71,24 @@ func listed[Q, T any](ctx context.Context, s *Server, p *params, limit int, q Q,
 func (s *Server) listRoutes() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "List devices, ordered by id or by a health field",
-		Parameters: slices.Concat(searchParams(), []*huma.Param{sortParam(), afterWriteParam()}, pageParams(ReadingsLimitMax)), DefaultStatus: http.StatusOK,
+		Parameters: slices.Concat(searchParams(), []*huma.Param{sortParam(), afterWriteParam()}, pageParams(v1.ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDevices)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device", Method: http.MethodGet, Path: "/api/v1/devices/{id}", Summary: "Get a device with its latest readings and open anomalies",
 		Parameters: []*huma.Param{pathParam("id", "device"), afterWriteParam()}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (Device, error) {
+	}, func(ctx context.Context, p *params) (v1.Device, error) {
 		id, writes := p.pathDevice(), s.afterWrite(p)
 		if err := p.err(); err != nil {
-			return Device{}, err
+			return v1.Device{}, err
 		}
 		if err := s.await(ctx, id, writes); err != nil {
-			return Device{}, err
+			return v1.Device{}, err
 		}
 		return s.backend.Reader.Device(ctx, id)
 	})
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "anomalies", Method: http.MethodGet, Path: "/api/v1/anomalies", Summary: "List anomalies, most recently opened first",
-		Parameters:    slices.Concat([]*huma.Param{deviceParam(), sourceParam(), queryParam("open", "true for open anomalies, false for closed ones", &huma.Schema{Type: huma.TypeBoolean})}, periodParams(), pageParams(ReadingsLimitMax)),
+		Parameters:    slices.Concat([]*huma.Param{deviceParam(), sourceParam(), queryParam("open", "true for open anomalies, false for closed ones", &huma.Schema{Type: huma.TypeBoolean})}, periodParams(), pageParams(v1.ReadingsLimitMax)),
 		DefaultStatus: http.StatusOK,
 	}, s.listAnomalies)
 	register(s, auth.Viewer, huma.Operation{
@@ -96,7 +97,7 @@ func (s *Server) listRoutes() {
 	}, s.getAnomaly)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "List quarantined messages (invalid telemetry), newest first",
-		Parameters: slices.Concat(quarantineParams(), pageParams(QuarantineLimitMax)), DefaultStatus: http.StatusOK,
+		Parameters: slices.Concat(quarantineParams(), pageParams(v1.QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listQuarantine)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "quarantined", Method: http.MethodGet, Path: "/api/v1/quarantine/{id}", Summary: "Get a quarantined message",
@@ -110,12 +111,12 @@ func (s *Server) listRoutes() {
 	})
 }
 
-func (s *Server) listDevices(ctx context.Context, p *params) (DeviceList, error) {
+func (s *Server) listDevices(ctx context.Context, p *params) (v1.DeviceList, error) {
 	if order := p.query.Get("sort"); order != "" {
 		return s.listSortedDevices(ctx, p, order)
 	}
 	q := p.search()
-	limit := p.limit(ReadingsLimitMax)
+	limit := p.limit(v1.ReadingsLimitMax)
 	q.Limit = limit + 1
 	if c := p.query.Get("cursor"); c != "" {
 		var err error
@@ -125,25 +126,25 @@ func (s *Server) listDevices(ctx context.Context, p *params) (DeviceList, error)
 	}
 	release, err := s.beginRead(ctx, p, "")
 	if err != nil {
-		return DeviceList{}, err
+		return v1.DeviceList{}, err
 	}
 	defer release()
 	devices, err := s.backend.Reader.Devices(ctx, q)
 	if err != nil {
-		return DeviceList{}, err
+		return v1.DeviceList{}, err
 	}
-	var list DeviceList
-	list.Devices, list.Next = page(devices, limit, func(d *Device) string { return encodeDeviceCursor(d.ID) })
+	var list v1.DeviceList
+	list.Devices, list.Next = page(devices, limit, func(d *v1.Device) string { return encodeDeviceCursor(d.ID) })
 	return list, nil
 }
 
-func (s *Server) listAnomalies(ctx context.Context, p *params) (list AnomalyList, err error) {
+func (s *Server) listAnomalies(ctx context.Context, p *params) (list v1.AnomalyList, err error) {
 	if s.backend.Alerts != nil {
 		return s.listStoredAnomalies(ctx, p)
 	}
 	q := AnomalyQuery{Device: p.device(), Source: p.source(), Open: p.boolean("open"), After: p.position()}
 	q.From, q.To = p.period()
-	limit := p.limit(ReadingsLimitMax)
+	limit := p.limit(v1.ReadingsLimitMax)
 	q.Limit = limit + 1
 	found, next, err := listed(ctx, s, p, limit, q, s.backend.Reader.Anomalies, func(a *telemetry.Anomaly) string {
 		return encodePosition(Position{Time: a.Opened, ID: a.ID})
@@ -151,14 +152,14 @@ func (s *Server) listAnomalies(ctx context.Context, p *params) (list AnomalyList
 	if err != nil {
 		return list, err
 	}
-	list.Anomalies, list.Next = make([]Anomaly, len(found)), next
+	list.Anomalies, list.Next = make([]v1.Anomaly, len(found)), next
 	for i := range found {
 		list.Anomalies[i] = AnomalyOf(&found[i])
 	}
 	return list, nil
 }
 
-func (s *Server) getAnomaly(ctx context.Context, p *params) (Anomaly, error) {
+func (s *Server) getAnomaly(ctx context.Context, p *params) (v1.Anomaly, error) {
 	if s.backend.Alerts != nil {
 		alert, err := s.getAlert(ctx, p)
 		return alert.Anomaly, err
@@ -167,31 +168,31 @@ func (s *Server) getAnomaly(ctx context.Context, p *params) (Anomaly, error) {
 	found, _, err := listed(ctx, s, p, 1, AnomalyQuery{ID: id, From: math.MinInt64, To: math.MaxInt64, Limit: 1}, s.backend.Reader.Anomalies, nil)
 	switch {
 	case err != nil:
-		return Anomaly{}, err
+		return v1.Anomaly{}, err
 	case len(found) == 0:
-		return Anomaly{}, newProblem(http.StatusNotFound, "anomaly %.140q does not exist or is no longer among the latest 10,000 in its shard: see GET /api/v1/anomalies", id)
+		return v1.Anomaly{}, newProblem(http.StatusNotFound, "anomaly %.140q does not exist or is no longer among the latest 10,000 in its shard: see GET /api/v1/anomalies", id)
 	}
 	return AnomalyOf(&found[0]), nil
 }
 
-func (s *Server) listQuarantine(ctx context.Context, p *params) (list QuarantineList, err error) {
+func (s *Server) listQuarantine(ctx context.Context, p *params) (list v1.QuarantineList, err error) {
 	q := p.quarantineQuery()
-	limit := p.limit(QuarantineLimitMax)
+	limit := p.limit(v1.QuarantineLimitMax)
 	q.Limit = limit + 1
-	list.Quarantine, list.Next, err = listed(ctx, s, p, limit, q, s.quarantined, func(m *Quarantined) string {
+	list.Quarantine, list.Next, err = listed(ctx, s, p, limit, q, s.quarantined, func(m *v1.Quarantined) string {
 		return encodePosition(Position{Time: int64(m.Received), ID: m.ID})
 	})
 	return list, err
 }
 
-func (s *Server) getQuarantined(ctx context.Context, p *params) (Quarantined, error) {
+func (s *Server) getQuarantined(ctx context.Context, p *params) (v1.Quarantined, error) {
 	q := QuarantineQuery{ID: p.path("id"), From: math.MinInt64, To: math.MaxInt64, Limit: 1}
 	found, _, err := listed(ctx, s, p, 1, q, s.quarantined, nil)
 	if err != nil {
-		return Quarantined{}, err
+		return v1.Quarantined{}, err
 	}
 	if len(found) == 0 {
-		return Quarantined{}, newProblem(http.StatusNotFound, "quarantined message %.40q not found: it was replayed or dropped, or has expired", q.ID)
+		return v1.Quarantined{}, newProblem(http.StatusNotFound, "quarantined message %.40q not found: it was replayed or dropped, or has expired", q.ID)
 	}
 	return found[0], nil
 }

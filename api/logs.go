@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -13,7 +14,7 @@ import (
 type Logs interface {
 	// LogLevels tells the level of every node, after change if that is not nil.
 	// ErrInvalid for a change that cannot be made anywhere.
-	LogLevels(ctx context.Context, change *LogChange) ([]LogLevel, error)
+	LogLevels(ctx context.Context, change *v1.LogChange) ([]v1.LogLevel, error)
 }
 
 func (s *Server) logRoutes() {
@@ -21,14 +22,14 @@ func (s *Server) logRoutes() {
 		return
 	}
 	register(s, auth.Viewer, huma.Operation{OperationID: "log", Method: http.MethodGet, Path: "/api/v1/log", Summary: "Get the log level of each node", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (LogLevels, error) {
+		func(ctx context.Context, _ *params) (v1.LogLevels, error) {
 			levels, err := s.backend.Logs.LogLevels(ctx, nil)
-			return LogLevels{Nodes: notNil(levels)}, err
+			return v1.LogLevels{Nodes: notNil(levels)}, err
 		})
 	receive(s, auth.Operator, huma.Operation{
 		OperationID: "set-log", Method: http.MethodPut, Path: "/api/v1/log", Summary: "Set the log level of running nodes", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, change *LogChange) (LogLevels, error) {
+	}, func(ctx context.Context, change *v1.LogChange) (v1.LogLevels, error) {
 		levels, err := s.backend.Logs.LogLevels(ctx, change)
-		return LogLevels{Nodes: notNil(levels)}, err
+		return v1.LogLevels{Nodes: notNil(levels)}, err
 	})
 }

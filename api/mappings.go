@@ -4,13 +4,14 @@ import (
 	"context"
 	"net/http"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
 // Mappings keeps the rules by which messages in other forms become telemetry.
 type Mappings interface {
 	// Mappings lists them by name.
-	Mappings(ctx context.Context) ([]Mapping, error)
+	Mappings(ctx context.Context) ([]v1.Mapping, error)
 	// PutMapping replaces one, and returns when every node that can be reached reads messages by it.
 	// ErrInvalid says what is wrong with the rules; ErrConflict is for nodes of an earlier version.
 	PutMapping(ctx context.Context, name, rules string) error
@@ -19,7 +20,7 @@ type Mappings interface {
 }
 
 type mappingList struct {
-	Mappings []Mapping `json:"mappings"`
+	Mappings []v1.Mapping `json:"mappings"`
 }
 
 // mappingBytesMax is what the cluster takes, see cluster/meta.
@@ -32,8 +33,8 @@ func (s *Server) mappingRoutes(mux *http.ServeMux) {
 	}
 	c := collection{Server: s, path: "/api/v1/mappings", noun: "mapping", kind: "mapping", role: auth.Operator, bytesMax: mappingBytesMax}
 	listRoute(c, "List mappings, which convert messages on custom topics to telemetry", m.Mappings,
-		func(l []Mapping) mappingList { return mappingList{l} })
-	getTextRoute(c, mux, m.Mappings, func(m Mapping) (string, string) { return m.Name, m.Rules })
+		func(l []v1.Mapping) mappingList { return mappingList{l} })
+	getTextRoute(c, mux, m.Mappings, func(m v1.Mapping) (string, string) { return m.Name, m.Rules })
 	setTextRoute(c, mux, "Returns once every reachable node has applied the rules. Until then, messages use the old or the new rules.",
 		func(ctx context.Context, name, rules string) error {
 			if len(rules) > mappingBytesMax {

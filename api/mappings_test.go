@@ -10,22 +10,23 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 )
 
 // rulesOf is an api.Mappings without a cluster.
 type rulesOf map[string]string
 
-func (r rulesOf) Mappings(context.Context) (out []api.Mapping, err error) {
+func (r rulesOf) Mappings(context.Context) (out []v1.Mapping, err error) {
 	for name, text := range r {
-		out = append(out, api.Mapping{Name: name, Topics: []string{"a/{device}"}, Rules: text})
+		out = append(out, v1.Mapping{Name: name, Topics: []string{"a/{device}"}, Rules: text})
 	}
 	return out, nil
 }
 
 func (r rulesOf) PutMapping(_ context.Context, name, rules string) error {
 	if rules == "bad" {
-		return fmt.Errorf("%w: line 1", api.ErrInvalid)
+		return fmt.Errorf("%w: line 1", v1.ErrInvalid)
 	}
 	r[name] = rules
 	return nil
@@ -33,7 +34,7 @@ func (r rulesOf) PutMapping(_ context.Context, name, rules string) error {
 
 func (r rulesOf) RemoveMapping(_ context.Context, name string) error {
 	if _, ok := r[name]; !ok {
-		return fmt.Errorf("mapping %s: %w", name, api.ErrNotFound)
+		return fmt.Errorf("mapping %s: %w", name, v1.ErrNotFound)
 	}
 	delete(r, name)
 	return nil
@@ -68,19 +69,19 @@ func TestMappingsOverHTTP(t *testing.T) {
 	if list, err := c.Mappings(ctx); err != nil || len(list) != 1 || list[0].Name != "site" || len(list[0].Topics) != 1 {
 		t.Errorf("got %+v, %v", list, err)
 	}
-	if err := c.PutMapping(ctx, "site", []byte("bad")); !errors.Is(err, api.ErrInvalid) {
+	if err := c.PutMapping(ctx, "site", []byte("bad")); !errors.Is(err, v1.ErrInvalid) {
 		t.Errorf("bad rules: got %v", err)
 	}
-	if err := c.PutMapping(ctx, "site", []byte("\n")); !errors.Is(err, api.ErrInvalid) {
+	if err := c.PutMapping(ctx, "site", []byte("\n")); !errors.Is(err, v1.ErrInvalid) {
 		t.Errorf("no rules: got %v", err)
 	}
 	if err := c.RemoveMapping(ctx, "site"); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.Mapping(ctx, "site"); !errors.Is(err, api.ErrNotFound) {
+	if _, err := c.Mapping(ctx, "site"); !errors.Is(err, v1.ErrNotFound) {
 		t.Errorf("removed: got %v", err)
 	}
-	if err := c.RemoveMapping(ctx, "site"); !errors.Is(err, api.ErrNotFound) {
+	if err := c.RemoveMapping(ctx, "site"); !errors.Is(err, v1.ErrNotFound) {
 		t.Errorf("removed twice: got %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -44,9 +45,9 @@ func TestCursorsResumeAfterTheLongestKeys(t *testing.T) {
 		want = append(want, key.Text)
 	}
 	for _, path := range []string{"/api/v1/devices/d/readings", "/api/v1/readings"} {
-		var page api.ReadingList
+		var page v1.ReadingList
 		for i, text := range want {
-			page = decode[api.ReadingList](t, n.get(path+"?include=text,bad&limit=1&cursor="+page.Next))
+			page = decode[v1.ReadingList](t, n.get(path+"?include=text,bad&limit=1&cursor="+page.Next))
 			if len(page.Readings) != 1 || *page.Readings[0].Text != text || (page.Next == "") != (i == len(want)-1) {
 				t.Fatalf("%s, page %d: %+v", path, i, page)
 			}

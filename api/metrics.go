@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -73,7 +74,7 @@ func (m *metrics) Received(bytes int64)      { m.received.Add(float64(bytes)) }
 func (m *metrics) Replayed()                 { m.replayed.Inc() }
 func (m *metrics) Unread(kind string, n int) { m.unread.WithLabelValues(kind).Add(float64(n)) }
 
-func (m *metrics) Outcomes(c *Counts) {
+func (m *metrics) Outcomes(c *v1.Counts) {
 	for _, o := range []struct {
 		outcome telemetry.Outcome
 		n       int

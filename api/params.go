@@ -63,12 +63,12 @@ func (p *params) err() error {
 func (p *params) limit(most int) int {
 	s := p.query.Get("limit")
 	if s == "" {
-		return ReadingsLimitDefault
+		return v1.ReadingsLimitDefault
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > most {
 		p.problem("invalid limit %q: use a number from 1 to %d, and pass next as cursor to get more", s, most)
-		return ReadingsLimitDefault
+		return v1.ReadingsLimitDefault
 	}
 	return n
 }
@@ -210,7 +210,7 @@ func stringSchema() *huma.Schema { return &huma.Schema{Type: huma.TypeString} }
 func pageParams(most int) []*huma.Param {
 	low, high := 1.0, float64(most)
 	return []*huma.Param{
-		queryParam("limit", "maximum entries per page", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: ReadingsLimitDefault}),
+		queryParam("limit", "maximum entries per page", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: v1.ReadingsLimitDefault}),
 		queryParam("cursor", "value of next from the previous page", stringSchema()),
 	}
 }

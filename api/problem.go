@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/store"
@@ -17,32 +18,32 @@ import (
 
 const statusClientClosed = reply.StatusClientClosed
 
-func newProblem(status int, format string, args ...any) *Problem {
+func newProblem(status int, format string, args ...any) *v1.Problem {
 	return reply.Problemf(status, format, args...)
 }
 
 // invalid is an ErrInvalid whose text is all that the user needs.
 func invalid(format string, args ...any) error { return reply.Invalidf(format, args...) }
 
-func writeProblem(w http.ResponseWriter, p *Problem) { reply.WriteProblem(w, p) }
+func writeProblem(w http.ResponseWriter, p *v1.Problem) { reply.WriteProblem(w, p) }
 
 // problemOf finds the problem for an error of the backend. known is false for an
 // error that is nobody's fault but ours and must be logged.
-func problemOf(err error) (p *Problem, known bool) {
+func problemOf(err error) (p *v1.Problem, known bool) {
 	var unavailable *UnavailableError
 	var unsafe interface{ Unsafe() } // a refusal of package guard
 	switch {
 	case errors.As(err, &p):
 		return p, true
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, v1.ErrNotFound):
 		return newProblem(http.StatusNotFound, "%v", err), true
-	case errors.Is(err, ErrInvalid), errors.Is(err, store.ErrRolledUp):
-		return newProblem(http.StatusBadRequest, "%s", withoutKind(err, ErrInvalid)), true
-	case errors.Is(err, ErrConflict), errors.As(err, &unsafe):
-		return newProblem(http.StatusConflict, "%s", withoutKind(err, ErrConflict)), true
+	case errors.Is(err, v1.ErrInvalid), errors.Is(err, store.ErrRolledUp):
+		return newProblem(http.StatusBadRequest, "%s", withoutKind(err, v1.ErrInvalid)), true
+	case errors.Is(err, v1.ErrConflict), errors.As(err, &unsafe):
+		return newProblem(http.StatusConflict, "%s", withoutKind(err, v1.ErrConflict)), true
 	case errors.As(err, &unavailable):
 		return unavailableProblem(err, unavailable.RetryAfter), true
-	case errors.Is(err, ErrUnavailable), errors.Is(err, httpingest.ErrBusy), errors.Is(err, store.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, v1.ErrUnavailable), errors.Is(err, httpingest.ErrBusy), errors.Is(err, store.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return unavailableProblem(err, 0), true
 	case errors.Is(err, context.Canceled):
 		return newProblem(statusClientClosed, "the client disconnected"), true
@@ -54,7 +55,7 @@ func problemOf(err error) (p *Problem, known bool) {
 // status says.
 func withoutKind(err, kind error) string { return strings.TrimSuffix(err.Error(), ": "+kind.Error()) }
 
-func unavailableProblem(err error, retryAfter time.Duration) *Problem {
+func unavailableProblem(err error, retryAfter time.Duration) *v1.Problem {
 	if retryAfter <= 0 {
 		retryAfter = RetryAfterDefault
 	}
@@ -64,7 +65,7 @@ func unavailableProblem(err error, retryAfter time.Duration) *Problem {
 }
 
 // problem is problemOf for handlers: what is ours is logged here, once.
-func (s *Server) problem(ctx context.Context, err error) *Problem {
+func (s *Server) problem(ctx context.Context, err error) *v1.Problem {
 	// A failed write to the client cancels the request, unlike one to a peer or a store.
 	if errors.Is(ctx.Err(), context.Canceled) && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
 		err = context.Canceled
@@ -85,7 +86,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 // humaProblems turns the errors that huma makes by itself (a body that is not
 // JSON, a wrong type in it) into problems of ours: one sentence with the place.
 func humaProblems(ctx huma.Context, _ string, v any) (any, error) {
-	if p, ok := v.(*Problem); ok {
+	if p, ok := v.(*v1.Problem); ok {
 		infoOf(ctx.Context()).cause = p.Detail
 	}
 	e, ok := v.(*huma.ErrorModel)
@@ -111,7 +112,7 @@ func errorResponse() *huma.Response {
 	str := func(doc string) *huma.Schema { return &huma.Schema{Type: huma.TypeString, Description: doc} }
 	return &huma.Response{
 		Description: "Problem details (RFC 9457); detail includes the remedy",
-		Content: map[string]*huma.MediaType{ProblemContentType: {Schema: &huma.Schema{
+		Content: map[string]*huma.MediaType{v1.ProblemContentType: {Schema: &huma.Schema{
 			Type: huma.TypeObject,
 			Properties: map[string]*huma.Schema{
 				"title":  str("HTTP status text"),

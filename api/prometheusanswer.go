@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/query/promql/engine"
@@ -57,7 +58,7 @@ func (a *prometheusAPI) fail(ctx context.Context, w http.ResponseWriter, err err
 		p = newProblem(http.StatusBadRequest, "invalid query: %v", err)
 	case errors.Is(err, engine.ErrTimeout):
 		p = newProblem(http.StatusServiceUnavailable, "%v", err)
-	case !known, errors.Is(err, device.ErrInvalid) && !errors.As(err, new(*Problem)): // a limit, or an error of the evaluation
+	case !known, errors.Is(err, device.ErrInvalid) && !errors.As(err, new(*v1.Problem)): // a limit, or an error of the evaluation
 		p = newProblem(http.StatusUnprocessableEntity, "%s", withoutKind(err, device.ErrInvalid))
 	}
 	infoOf(ctx).cause = p.Detail

@@ -9,6 +9,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
@@ -44,9 +45,9 @@ func (s *Server) publishesRoute() {
 	}, s.publishBatch)
 }
 
-func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks, error) {
+func (s *Server) publishBatch(ctx context.Context, b *v1.PublishBatch) (v1.PublishAcks, error) {
 	if b.Client == "" || utf8.RuneCountInString(b.Client) > clientCharactersMax || b.Publishes == nil || len(b.Publishes) > publishesMax {
-		return PublishAcks{}, newProblem(http.StatusBadRequest, "a batch needs a client of 1 to %d characters, and a list of at most %d publishes", clientCharactersMax, publishesMax)
+		return v1.PublishAcks{}, newProblem(http.StatusBadRequest, "a batch needs a client of 1 to %d characters, and a list of at most %d publishes", clientCharactersMax, publishesMax)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CommitTimeout)
 	defer cancel()
@@ -54,7 +55,7 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 		at     int
 		result telemetry.Result
 	}
-	out, outcomes, open := PublishAcks{Acks: make([]PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
+	out, outcomes, open := v1.PublishAcks{Acks: make([]v1.PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
 	for i, p := range b.Publishes {
 		publish := s.publish
 		if as := mqttingest.BasicIngest(p.Topic); as != "" {
@@ -65,10 +66,10 @@ func (s *Server) publishBatch(ctx context.Context, b *PublishBatch) (PublishAcks
 		pub := &telemetry.Publish{Client: b.Client, Topic: p.Topic, Payload: p.Payload, Received: clock.Micros(time.Now()), QoS: 1, PacketID: p.PacketID, Dup: p.Dup}
 		switch {
 		case topic.Kind != telemetry.TopicDevice && topic.Kind != telemetry.TopicGateway:
-			out.Acks[i] = PublishAck{Code: codeInvalidTopic, Reason: "invalid topic: use devices/ID/telemetry or gateways/ID/telemetry"}
+			out.Acks[i] = v1.PublishAck{Code: codeInvalidTopic, Reason: "invalid topic: use devices/ID/telemetry or gateways/ID/telemetry"}
 			continue
 		case len(p.Payload) > s.cfg.MessageBytesMax:
-			out.Acks[i] = PublishAck{Code: codeTooLarge, Reason: s.ingest.TooLong("", p.Payload, "")}
+			out.Acks[i] = v1.PublishAck{Code: codeTooLarge, Reason: s.ingest.TooLong("", p.Payload, "")}
 			continue
 		case topic.Kind == telemetry.TopicDevice:
 			pub.Device = topic.ID
@@ -103,15 +104,15 @@ func errOutcomeUnknown(cause string) error {
 }
 
 // ackOf follows the broker: a publish of which only a part was refused has no acknowledgement.
-func ackOf(r *telemetry.Result) (ack PublishAck, known bool) {
+func ackOf(r *telemetry.Result) (ack v1.PublishAck, known bool) {
 	stored := r.Applied + r.Duplicate
 	switch {
 	case r.Unknown > 0 || r.Refused > 0 && stored+r.Quarantined > 0 || stored+r.Quarantined+r.Refused == 0:
 		return ack, false
 	case r.Refused > 0:
-		return PublishAck{Code: cmp.Or(refusalCodes[r.Refusal], refusalCodes[telemetry.RefusalQuota]), Reason: r.Reason}, true
+		return v1.PublishAck{Code: cmp.Or(refusalCodes[r.Refusal], refusalCodes[telemetry.RefusalQuota]), Reason: r.Reason}, true
 	case stored == 0 && r.Quarantined > 0:
-		return PublishAck{Code: codeQuarantined, Reason: r.Reason}, true
+		return v1.PublishAck{Code: codeQuarantined, Reason: r.Reason}, true
 	}
 	return ack, true
 }

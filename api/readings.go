@@ -36,8 +36,8 @@ const (
 )
 
 func (s *Server) readingRoutes(mux *http.ServeMux) {
-	ok := jsonResponse[ReadingList](s, "Readings in time order, or a BucketList if step is set; the Link header with rel=next points to the next page")
-	jsonResponse[BucketList](s, "") // names its schema
+	ok := jsonResponse[v1.ReadingList](s, "Readings in time order, or a BucketList if step is set; the Link header with rel=next points to the next page")
+	jsonResponse[v1.BucketList](s, "") // names its schema
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvHeader + "2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.plain(mux, auth.Viewer, huma.Operation{
 		OperationID: "readings", Method: http.MethodGet, Path: "/api/v1/devices/{id}/readings", Summary: "Query a device's readings, including unflushed readings",
@@ -48,7 +48,7 @@ func (s *Server) readingRoutes(mux *http.ServeMux) {
 
 // rowsParams are those of every question for readings or buckets.
 func rowsParams() []*huma.Param {
-	return slices.Concat([]*huma.Param{sensorsParam()}, periodParams(), pageParams(ReadingsLimitMax), []*huma.Param{
+	return slices.Concat([]*huma.Param{sensorsParam()}, periodParams(), pageParams(v1.ReadingsLimitMax), []*huma.Param{
 		queryParam("order", "sort order by time", &huma.Schema{Type: huma.TypeString, Enum: []any{"asc", "desc"}, Default: "asc"}),
 		queryParam("step", "aggregate into buckets of this length, such as 30s, 1m, 1h, 1d, or the calendar intervals 1w, 1mo, 3mo, 12mo; all is one bucket for the whole range", stringSchema()),
 		queryParam("tz", "time zone to whose clocks the buckets are aligned, such as Europe/Berlin", stringSchema()),
@@ -80,7 +80,7 @@ func (s *Server) getReadings(w http.ResponseWriter, r *http.Request, p *params) 
 	}
 	q, sensors := p.readings(), p.sensors()
 	q.Device = p.pathDevice()
-	limit := p.limit(ReadingsLimitMax)
+	limit := p.limit(v1.ReadingsLimitMax)
 	q.Limit = limit + 1 // one more says that there is a next page
 	if c := p.query.Get("cursor"); c != "" {
 		var err error
@@ -377,7 +377,7 @@ func (r *rowWriter) readingsCSV(points []store.Point, begin, end string, marked 
 }
 
 func appendTime(b []byte, us int64) []byte {
-	b, _ = Time(us).AppendText(b) // never fails
+	b, _ = v1.Time(us).AppendText(b) // never fails
 	return b
 }
 

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -52,7 +53,7 @@ func TestNextIsGivenInBothForms(t *testing.T) {
 	fill(n)
 	path := "/api/v1/devices/pump-7/readings?limit=3&from=1769181886000"
 	page := n.get(path)
-	list := decode[api.ReadingList](t, page)
+	list := decode[v1.ReadingList](t, page)
 	if len(list.Readings) != 3 || list.Next == "" {
 		t.Fatalf("first page: %s", page.body)
 	}
@@ -62,7 +63,7 @@ func TestNextIsGivenInBothForms(t *testing.T) {
 	}
 	next, _, _ := strings.Cut(link[1:], ">")
 	last := n.get(next)
-	list2 := decode[api.ReadingList](t, last)
+	list2 := decode[v1.ReadingList](t, last)
 	if len(list2.Readings) != 1 || list2.Next != "" || last.header.Get("Link") != "" {
 		t.Errorf("last page: %s", last.body)
 	}
@@ -94,7 +95,7 @@ func TestPagesNeverRepeatNorSkip(t *testing.T) {
 		q := url.Values{"limit": {fmt.Sprint(rapid.IntRange(1, 7).Draw(t, "limit"))}}
 		seen := map[string]int{}
 		for {
-			list := decode[api.ReadingList](n.t, n.get("/api/v1/devices/"+device+"/readings?"+q.Encode()))
+			list := decode[v1.ReadingList](n.t, n.get("/api/v1/devices/"+device+"/readings?"+q.Encode()))
 			for _, r := range list.Readings {
 				seen[fmt.Sprint(int64(r.Time), r.Sensor, r.Value)]++
 			}
@@ -122,7 +123,7 @@ func TestPagesOfOtherListsNeverRepeatNorSkip(t *testing.T) {
 	want := map[string][]string{}
 	for i := range 25 {
 		id := fmt.Sprintf("0-%d-0", i)
-		n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: id, Device: "d", Opened: int64(i / 4)})
+		n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: id, Device: "d", Opened: int64(i / 4)})
 		n.cluster.Insert(fmt.Sprintf("d%02d", i), store.Point{Sensor: "s"})
 		want["anomalies"] = append(want["anomalies"], id)
 		want["devices"] = append(want["devices"], fmt.Sprintf("d%02d", i))
@@ -195,7 +196,7 @@ func TestAnswerOf100kRowsIsNeverBuiltAsText(t *testing.T) {
 			t.Errorf("%s: %d bytes in %d writes, the largest %d, with %d bytes allocated", format, w.n, w.writes, w.largest, allocated)
 		}
 	}
-	list := decode[api.ReadingList](t, n.get("/api/v1/devices/d/readings?limit=100000"))
+	list := decode[v1.ReadingList](t, n.get("/api/v1/devices/d/readings?limit=100000"))
 	if len(list.Readings) != 100_000 || list.Next == "" {
 		t.Errorf("%d readings, next %q", len(list.Readings), list.Next)
 	}

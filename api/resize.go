@@ -9,13 +9,14 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
 // Resizer changes the number of shards.
 type Resizer interface {
 	// Sharding says how many there are and, unless to is 0, what a change to so many would do. It changes nothing.
-	Sharding(ctx context.Context, to int) (Sharding, error)
+	Sharding(ctx context.Context, to int) (v1.Sharding, error)
 	// Resize returns when the change is recorded, or if it is under way or made already.
 	Resize(ctx context.Context, to int) error
 	CancelResize(context.Context) error
@@ -36,16 +37,16 @@ func (s *Server) resizeRoutes() {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "sharding", Method: http.MethodGet, Path: path, Summary: "Get the shard count, resize progress or a resize plan", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{queryParam("to", "target shard count to plan for", &huma.Schema{Type: huma.TypeInteger})},
-	}, func(ctx context.Context, p *params) (Sharding, error) {
+	}, func(ctx context.Context, p *params) (v1.Sharding, error) {
 		to := p.positive("to")
 		if err := p.err(); err != nil {
-			return Sharding{}, err
+			return v1.Sharding{}, err
 		}
 		return s.backend.Resizer.Sharding(ctx, to)
 	})
 	receive(s, auth.Admin, huma.Operation{
 		OperationID: "resize", Method: http.MethodPut, Path: path, Summary: "Split or merge shards", DefaultStatus: http.StatusAccepted,
-	}, func(ctx context.Context, r *ResizeRequest) (ResizeRequest, error) {
+	}, func(ctx context.Context, r *v1.ResizeRequest) (v1.ResizeRequest, error) {
 		return *r, s.backend.Resizer.Resize(ctx, r.Shards)
 	})
 	s.act(auth.Admin, huma.Operation{OperationID: "cancel-resize", Method: http.MethodDelete, Path: path + "/resize", Summary: "Cancel a shard resize"},

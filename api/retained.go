@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -17,7 +18,7 @@ const excerptBytes = 256
 type Retained interface {
 	// Retained lists those under a filter in the order of their topics, see RetainedQuery. ErrInvalid
 	// for a filter that is none.
-	Retained(ctx context.Context, q RetainedQuery) ([]RetainedMessage, error)
+	Retained(ctx context.Context, q RetainedQuery) ([]v1.RetainedMessage, error)
 	// ClearRetained removes those that q selects, as an empty retained message on each
 	// topic does, and returns how many there were, and the last topic. After an error, some are gone.
 	ClearRetained(ctx context.Context, q RetainedQuery) (n int, last string, err error)
@@ -40,8 +41,8 @@ func (s *Server) retainedRoutes() {
 		Parameters: append([]*huma.Param{
 			queryParam("filter", "MQTT topic filter; default: #. A topic without wildcards returns the full payload", stringSchema()),
 			queryParam("payload", "false omits payloads", &huma.Schema{Type: huma.TypeBoolean}),
-		}, pageParams(RetainedLimitMax)...), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (list RetainedList, err error) {
+		}, pageParams(v1.RetainedLimitMax)...), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (list v1.RetainedList, err error) {
 		limit, q := s.retainedQuery(p)
 		if q.Filter == "" {
 			q.Filter = "#"
@@ -50,7 +51,7 @@ func (s *Server) retainedRoutes() {
 			q.Payload = 0
 		}
 		q.Limit = limit + 1
-		list.Retained, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Retained.Retained, func(m *RetainedMessage) string {
+		list.Retained, list.Next, err = listed(ctx, s, p, limit, q, s.backend.Retained.Retained, func(m *v1.RetainedMessage) string {
 			return retainedCursor(q.Filter, m.Topic)
 		})
 		return list, err
@@ -59,17 +60,17 @@ func (s *Server) retainedRoutes() {
 		OperationID: "clear-retained", Method: http.MethodDelete, Path: "/api/v1/retained", Summary: "Delete retained messages; subscribers receive an empty message for each, as MQTT specifies",
 		Parameters: append([]*huma.Param{
 			queryParam("filter", "MQTT topic filter; required", stringSchema()),
-		}, pageParams(RetainedLimitMax)...), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (Cleared, error) {
+		}, pageParams(v1.RetainedLimitMax)...), DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, p *params) (v1.Cleared, error) {
 		limit, q := s.retainedQuery(p)
 		if q.Limit = limit; q.Filter == "" {
 			p.problem("filter is required: use filter=%%23 to delete all retained messages")
 		}
 		if err := p.err(); err != nil {
-			return Cleared{}, err
+			return v1.Cleared{}, err
 		}
 		n, last, err := s.backend.Retained.ClearRetained(ctx, q)
-		out := Cleared{Deleted: n}
+		out := v1.Cleared{Deleted: n}
 		if n == limit {
 			out.Next = retainedCursor(q.Filter, last)
 		}
@@ -97,5 +98,5 @@ func (s *Server) retainedQuery(p *params) (limit int, q RetainedQuery) {
 		}
 		q.After = string(after)
 	}
-	return p.limit(RetainedLimitMax), q
+	return p.limit(v1.RetainedLimitMax), q
 }

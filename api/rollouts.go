@@ -7,16 +7,17 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/jobs"
 )
 
 // Rollouts bring firmware to devices. They are implemented by *rollout.Service, which has the contracts.
 type Rollouts interface {
-	Start(ctx context.Context, q rollout.Request) (rollout.Rollout, error)
-	List(ctx context.Context) ([]rollout.Rollout, error)
-	Get(ctx context.Context, id string) (rollout.Rollout, error)
+	Start(ctx context.Context, q rolloutspec.Request) (rolloutspec.Rollout, error)
+	List(ctx context.Context) ([]rolloutspec.Rollout, error)
+	Get(ctx context.Context, id string) (rolloutspec.Rollout, error)
 	Pause(ctx context.Context, id string) error
 	Resume(ctx context.Context, id string) error
 	Advance(ctx context.Context, id string) error
@@ -27,7 +28,7 @@ type Rollouts interface {
 
 type (
 	// RolloutRequest is the body of POST /api/v1/firmware/rollouts.
-	RolloutRequest rollout.Request
+	RolloutRequest rolloutspec.Request
 )
 
 func rolloutError(err error) error {
@@ -50,19 +51,19 @@ func (s *Server) rolloutRoutes() {
 		return append([]*huma.Param{pathParam("id", "rollout")}, more...)
 	}
 	register(s, auth.Viewer, huma.Operation{OperationID: "rollouts", Method: http.MethodGet, Path: path, Summary: "List firmware rollouts", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (RolloutList, error) {
+		func(ctx context.Context, _ *params) (v1.RolloutList, error) {
 			list, err := r.List(ctx)
-			return RolloutList{Rollouts: notNil(list)}, err
+			return v1.RolloutList{Rollouts: notNil(list)}, err
 		})
 	receive(s, auth.Operator, huma.Operation{
 		OperationID: "start-rollout", Method: http.MethodPost, Path: path, Summary: "Start a staged OTA firmware rollout with telemetry monitoring",
 		DefaultStatus: http.StatusCreated, MaxBodyBytes: rolloutBodyBytesMax,
-	}, func(ctx context.Context, in *RolloutRequest) (rollout.Rollout, error) {
-		out, err := r.Start(ctx, rollout.Request(*in))
+	}, func(ctx context.Context, in *RolloutRequest) (rolloutspec.Rollout, error) {
+		out, err := r.Start(ctx, rolloutspec.Request(*in))
 		return out, rolloutError(err)
 	})
 	register(s, auth.Viewer, huma.Operation{OperationID: "rollout", Method: http.MethodGet, Path: path + "/{id}", Summary: "Get a rollout's progress and device health", Parameters: id(), DefaultStatus: http.StatusOK},
-		func(ctx context.Context, p *params) (rollout.Rollout, error) { return r.Get(ctx, p.path("id")) })
+		func(ctx context.Context, p *params) (rolloutspec.Rollout, error) { return r.Get(ctx, p.path("id")) })
 	for _, o := range []struct {
 		name, summary string
 		do            func(Rollouts, context.Context, string) error

@@ -108,31 +108,31 @@ func (s *Server) routes(mux *http.ServeMux) error {
 // marshalBody writes what huma answers; lists go element by element.
 func marshalBody(w io.Writer, v any) error {
 	switch l := v.(type) {
-	case BucketList:
+	case v1.BucketList:
 		return writeList(w, "buckets", l.Buckets, l.Next)
-	case MQTTClientList:
+	case v1.MQTTClientList:
 		return writeList(w, "clients", l.Clients, l.Next)
-	case CommandList:
+	case v1.CommandList:
 		return writeList(w, "commands", l.Commands, l.Next)
-	case CredentialList:
+	case v1.CredentialList:
 		return writeList(w, "devices", l.Devices, l.Next)
-	case DeadLetterList:
+	case v1.DeadLetterList:
 		return writeList(w, "deadletters", l.DeadLetters, l.Next)
-	case DeletionList:
+	case v1.DeletionList:
 		return writeList(w, "deletions", l.Deletions, l.Next)
-	case HealthList:
+	case v1.HealthList:
 		return writeList(w, "devices", l.Devices, l.Next)
-	case DeviceList:
+	case v1.DeviceList:
 		return writeList(w, "devices", l.Devices, l.Next)
-	case AnomalyList:
+	case v1.AnomalyList:
 		if len(l.Warnings) == 0 {
 			return writeList(w, "anomalies", l.Anomalies, l.Next)
 		}
-	case QuarantineList:
+	case v1.QuarantineList:
 		return writeList(w, "quarantine", l.Quarantine, l.Next)
 	case v1.StateIntervalList:
 		return writeList(w, "states", l.States, l.Next)
-	case RetainedList:
+	case v1.RetainedList:
 		return writeList(w, "retained", l.Retained, l.Next)
 	}
 	enc := json.NewEncoder(w)
@@ -208,9 +208,9 @@ func (s *Server) act(role auth.Role, op huma.Operation, do func(context.Context,
 
 func (s *Server) clusterRoutes() {
 	register(s, auth.Viewer, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/api/v1/status", Summary: "Get the status of nodes and shards", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (Status, error) { return s.status(ctx) })
+		func(ctx context.Context, _ *params) (v1.Status, error) { return s.status(ctx) })
 	register(s, auth.Viewer, huma.Operation{OperationID: "ledger", Method: http.MethodGet, Path: "/api/v1/ledger", Summary: "Get message counts by outcome", DefaultStatus: http.StatusOK},
-		func(ctx context.Context, _ *params) (Ledger, error) {
+		func(ctx context.Context, _ *params) (v1.Ledger, error) {
 			ledger, err := s.backend.Cluster.Ledger(ctx)
 			ledger.Shards = notNil(ledger.Shards)
 			return ledger, err
@@ -220,14 +220,14 @@ func (s *Server) clusterRoutes() {
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
 		node := telemetry.NodeID(p.path("id"))
-		return drained{Node: node, State: NodeDraining}, s.backend.Cluster.Drain(ctx, node)
+		return drained{Node: node, State: v1.NodeDraining}, s.backend.Cluster.Drain(ctx, node)
 	})
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "end-drain", Method: http.MethodDelete, Path: "/api/v1/nodes/{id}/drain", Summary: "Return a draining or drained node to service",
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
 		node := telemetry.NodeID(p.path("id"))
-		return drained{Node: node, State: NodeAlive}, s.backend.Cluster.EndDrain(ctx, node)
+		return drained{Node: node, State: v1.NodeAlive}, s.backend.Cluster.EndDrain(ctx, node)
 	})
 
 	register(s, auth.Admin, huma.Operation{
@@ -247,7 +247,7 @@ func (s *Server) clusterRoutes() {
 	receive(s, auth.Admin, huma.Operation{
 		OperationID: "replicas", Method: http.MethodPut, Path: "/api/v1/cluster/replicas", Summary: "Set the replication factor",
 		DefaultStatus: http.StatusAccepted,
-	}, func(ctx context.Context, want *ReplicasRequest) (ReplicasRequest, error) {
+	}, func(ctx context.Context, want *v1.ReplicasRequest) (v1.ReplicasRequest, error) {
 		if want.Force && s.backend.Scaling != nil {
 			return *want, s.backend.Scaling.ForceReplicas(ctx, want.Replicas)
 		}
@@ -256,15 +256,15 @@ func (s *Server) clusterRoutes() {
 	receive(s, auth.Admin, huma.Operation{
 		OperationID: "init", Method: http.MethodPost, Path: "/api/v1/cluster/init", Summary: "Bootstrap a new cluster",
 		DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, want *InitRequest) (Status, error) {
+	}, func(ctx context.Context, want *v1.InitRequest) (v1.Status, error) {
 		if err := s.backend.Cluster.Init(ctx, *want); err != nil {
-			return Status{}, err
+			return v1.Status{}, err
 		}
 		return s.status(ctx)
 	})
 }
 
-func (s *Server) status(ctx context.Context) (Status, error) {
+func (s *Server) status(ctx context.Context) (v1.Status, error) {
 	status, err := s.backend.Cluster.Status(ctx)
 	status.Nodes, status.Shards = notNil(status.Nodes), notNil(status.Shards)
 	for i := range status.Shards {

@@ -14,12 +14,12 @@ import (
 // Rules is an optional extension of Fleet, for rules on readings.
 type Rules interface {
 	// SaveRule is Fleet.PutHealthRule with warnings. It returns when every shard evaluates the rule.
-	SaveRule(ctx context.Context, name string, rule HealthRuleRequest) (v1.SavedRule, error)
+	SaveRule(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error)
 	// Backtest evaluates a rule on stored readings. ErrInvalid reports an invalid rule, or a period that exceeds a limit.
 	Backtest(context.Context, v1.BacktestRequest) (v1.Backtest, error)
 }
 
-func (s *Server) saveRule(ctx context.Context, f Fleet, name string, rule HealthRuleRequest) (v1.SavedRule, error) {
+func (s *Server) saveRule(ctx context.Context, f Fleet, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error) {
 	if rules := s.backend.Abilities.Rules; rules != nil {
 		return rules.SaveRule(ctx, name, rule)
 	}
@@ -43,7 +43,7 @@ func testRoute[Request any](s *Server, id, path string, test func(context.Contex
 }
 
 // ruleDetails are the fields of a rule in the audit log. As for commands and shadows, it omits the content of actions.
-func ruleDetails(r *HealthRuleRequest) map[string]string {
+func ruleDetails(r *v1.HealthRuleRequest) map[string]string {
 	d := map[string]string{"where": r.Where, "severity": fmt.Sprint(r.Severity), "clear_after": r.ClearAfter}
 	for key, value := range map[string]string{"for": r.For, "within": r.Within, "clear": r.Clear, "devices": r.Devices, "on_open": actionDetails(r.OnOpen), "on_clear": actionDetails(r.OnClear)} {
 		if value != "" {

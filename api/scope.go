@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
@@ -144,7 +145,7 @@ func (g *groupScope) outsider(ctx context.Context, devices []string) (int, error
 		return known || !telemetry.ValidDeviceID(id)
 	})
 	slices.Sort(missing)
-	for ids := range slices.Chunk(slices.Compact(missing), DevicesMax) {
+	for ids := range slices.Chunk(slices.Compact(missing), v1.DevicesMax) {
 		found, err := g.server.backend.Memberships.GroupsOf(ctx, ids)
 		if err != nil {
 			return 0, err

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // quarantined lists the messages of the devices that a request may access.
-func (s *Server) quarantined(ctx context.Context, q QuarantineQuery) ([]Quarantined, error) {
+func (s *Server) quarantined(ctx context.Context, q QuarantineQuery) ([]v1.Quarantined, error) {
 	g := groupsOf(ctx)
 	if g == nil {
 		return s.backend.Quarantine.Quarantined(ctx, q)
@@ -31,7 +32,7 @@ func (s *Server) quarantined(ctx context.Context, q QuarantineQuery) ([]Quaranti
 	if _, err := g.outsider(ctx, devices); err != nil {
 		return nil, err
 	}
-	own := slices.DeleteFunc(all, func(m Quarantined) bool { return !g.members[m.Device] })
+	own := slices.DeleteFunc(all, func(m v1.Quarantined) bool { return !g.members[m.Device] })
 	return own[:min(limit, len(own))], nil
 }
 
@@ -64,14 +65,14 @@ func fleetAttributes(all map[string]string) map[string]string {
 
 // checkRegistrations admits only credentials whose secret the caller must have. A certificate is public, so registering that of
 // another team's device would bring that device's messages to this team. g may be nil.
-func (g *groupScope) checkRegistrations(ctx context.Context, list []Registration) error {
+func (g *groupScope) checkRegistrations(ctx context.Context, list []v1.Registration) error {
 	if g == nil {
 		return nil
 	}
 	devices := make([]string, len(list))
 	for i, r := range list {
 		devices[i] = r.Device
-		permitted := Registration{
+		permitted := v1.Registration{
 			Device: r.Device, Request: r.Request, Token: r.Token, Password: r.Password, PublicKey: r.PublicKey, SharedKey: r.SharedKey,
 			Expires: r.Expires, Note: r.Note,
 		}

@@ -29,18 +29,18 @@ func (a scopedAlerts) Acknowledge(ctx context.Context, q alertquery.Query, user 
 }
 
 // listGroups returns the groups of the caller. They may overlap, so the totals are counted separately.
-func listGroups(ctx context.Context, f Fleet) (GroupList, error) {
+func listGroups(ctx context.Context, f Fleet) (v1.GroupList, error) {
 	all, err := f.Groups(ctx)
 	g := groupsOf(ctx)
 	if g == nil || err != nil {
 		return all, err
 	}
-	own := GroupList{Groups: slices.DeleteFunc(all.Groups, func(x Group) bool { return !slices.Contains(g.names, x.Name) })}
+	own := v1.GroupList{Groups: slices.DeleteFunc(all.Groups, func(x v1.Group) bool { return !slices.Contains(g.names, x.Name) })}
 	totals := map[string]*int{"made": &own.All.Made, "active": &own.All.Active, "suspended": &own.All.Suspended, "retired": &own.All.Retired}
 	for state, total := range totals {
 		q := DeviceQuery{Where: fmt.Sprintf("%s and state = %q", g.where(), state), Registered: true}
 		if *total, err = f.CountDevices(ctx, q); err != nil {
-			return GroupList{}, err
+			return v1.GroupList{}, err
 		}
 	}
 	return own, nil

@@ -126,7 +126,7 @@ func (g *groupScope) checkSpec(rule *v1.Setting) error {
 			return fmt.Errorf("unknown field %s", key)
 		}
 	}
-	if problem, ok := errors.AsType[*Problem](g.requireConfined(selector)); ok {
+	if problem, ok := errors.AsType[*v1.Problem](g.requireConfined(selector)); ok {
 		return errors.New(problem.Detail)
 	}
 	return nil
@@ -158,7 +158,7 @@ func (s scopedRules) AlertRule(ctx context.Context, name string) (v1.Rule, error
 	switch {
 	case len(found) > 0:
 		return found[0], nil
-	case err == nil || errors.Is(err, ErrNotFound):
+	case err == nil || errors.Is(err, v1.ErrNotFound):
 		err = newProblem(http.StatusNotFound, "rule %.140q does not exist, or selects no device of the groups %s", name, strings.Join(g.names, ", "))
 	}
 	return v1.Rule{}, err

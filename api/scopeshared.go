@@ -75,7 +75,7 @@ func (s scopedDashboards) Dashboard(ctx context.Context, name string) (v1.Dashbo
 	if err == nil {
 		shown, err = g.confineDashboard(ctx, &board)
 	}
-	if !shown && (err == nil || errors.Is(err, ErrNotFound)) {
+	if !shown && (err == nil || errors.Is(err, v1.ErrNotFound)) {
 		return v1.Dashboard{}, newProblem(http.StatusNotFound, "dashboard %.140q does not exist, or shows no device of the groups %s", name, strings.Join(g.names, ", "))
 	}
 	return board, err

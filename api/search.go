@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -47,7 +48,7 @@ func (s *Server) countRoute(f Fleet) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "device-count", Method: http.MethodGet, Path: "/api/v1/device-count", Summary: "Count the devices that GET /api/v1/devices would list",
 		Parameters: append(searchParams(), afterWriteParam()), DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (count DeviceCount, err error) {
+	}, func(ctx context.Context, p *params) (count v1.DeviceCount, err error) {
 		q := p.search()
 		release, err := s.beginRead(ctx, p, "")
 		if err != nil {

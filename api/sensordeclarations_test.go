@@ -68,7 +68,7 @@ func TestExpectedValuesIgnoreErrorCodes(t *testing.T) {
 	}
 	first := n.expected(t, "from=%d&limit=200", seriesBegins+300)
 	got := slices.Concat(first.Readings, n.expected(t, "cursor=%s", first.Next).Readings)
-	got = slices.DeleteFunc(got, func(r api.ExpectedReading) bool { return r.Value == code })
+	got = slices.DeleteFunc(got, func(r v1.ExpectedReading) bool { return r.Value == code })
 	if len(got) != len(want) {
 		t.Fatalf("got %d valid readings, want %d", len(got), len(want))
 	}

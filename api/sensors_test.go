@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -51,7 +52,7 @@ func TestRepeatedSensorSelectsEach(t *testing.T) {
 		checkSensorFilter(t, q, c.Buckets)
 		checkSensorFilter(t, q, c.DevicesBuckets)
 	}
-	checkSensorFilter(t, client.ReadingsQuery{}, func(ctx context.Context, q client.ReadingsQuery) iter.Seq2[api.DeviceReading, error] {
+	checkSensorFilter(t, client.ReadingsQuery{}, func(ctx context.Context, q client.ReadingsQuery) iter.Seq2[v1.DeviceReading, error] {
 		return c.Latest(ctx, client.LatestQuery{Sensor: q.Sensor, Sensors: q.Sensors, Page: q.Page})
 	})
 	path := "/api/v1/devices/pump-1/readings?format=csv&sensor=level&sensor=a,b"

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -77,7 +78,7 @@ func field(frame, name string) string {
 }
 
 func opened(n *node, device string, i int) {
-	n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: fmt.Sprintf("0-%d-0", i), Device: device, Sensor: "s", Opened: second, Cause: "spike"})
+	n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: fmt.Sprintf("0-%d-0", i), Device: device, Sensor: "s", Opened: second, Cause: "spike"})
 }
 
 func TestStreamDeliversAndResumes(t *testing.T) {
@@ -86,7 +87,7 @@ func TestStreamDeliversAndResumes(t *testing.T) {
 	for i := range 3 {
 		opened(n, "pump-7", i)
 	}
-	n.cluster.AddAnomaly(api.EventClosed, telemetry.Anomaly{ID: "0-0-0", Device: "pump-7", Opened: second, Closed: 2 * second})
+	n.cluster.AddAnomaly(v1.EventClosed, telemetry.Anomaly{ID: "0-0-0", Device: "pump-7", Opened: second, Closed: 2 * second})
 	var ids []string
 	for i := range 3 {
 		f := s.frame()
@@ -159,7 +160,7 @@ func TestSlowStreamIsCutAndNobodyWaits(t *testing.T) {
 	deadline := time.Now().Add(20 * time.Second)
 	for i := 0; ; i++ {
 		begin := time.Now()
-		n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Cause: cause})
+		n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Cause: cause})
 		if took := time.Since(begin); took > time.Second {
 			t.Fatalf("publishing waited for %s", took)
 		}

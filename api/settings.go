@@ -210,7 +210,7 @@ func (s *Server) allowPlan(r *http.Request, kinds []string) error {
 		return nil
 	}
 	err := s.allowKinds(r, false, kinds...)
-	if problem, ok := errors.AsType[*Problem](err); ok {
+	if problem, ok := errors.AsType[*v1.Problem](err); ok {
 		return newProblem(problem.Status, "%s; %s", problem.Detail, remedy)
 	}
 	return err

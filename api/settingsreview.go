@@ -80,7 +80,7 @@ func preview(ctx context.Context, review SettingsReview, id v1.SettingID, spec a
 	if spec == nil {
 		return review.Preview(ctx, &v1.ApplyRequest{Delete: []v1.SettingID{id}})
 	}
-	if rule, ok := spec.(*HealthRuleRequest); ok {
+	if rule, ok := spec.(*v1.HealthRuleRequest); ok {
 		spec = rule.Definition()
 	}
 	text, err := json.Marshal(spec)
@@ -91,7 +91,7 @@ func preview(ctx context.Context, review SettingsReview, id v1.SettingID, spec a
 }
 
 // regroup is Fleet.Regroup with warnings.
-func (s *Server) regroup(ctx context.Context, group string, ids []string, member bool) (FleetChange, error) {
+func (s *Server) regroup(ctx context.Context, group string, ids []string, member bool) (v1.FleetChange, error) {
 	var warnings []string
 	var failed error
 	if review := s.backend.Abilities.SettingsReview; review != nil {
@@ -120,7 +120,7 @@ func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warn
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	old, err := s.backend.Attributes.Attributes(ctx, put.Device)
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return nil, nil
 	}
 	_, stated := put.Attributes[telemetry.FleetGroup]
@@ -136,7 +136,7 @@ func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warn
 
 // sendWarnings uses headers, because most of these routes respond without a body.
 func sendWarnings(ctx context.Context, warnings []string, failed error) {
-	if failed != nil && !errors.Is(failed, ErrInvalid) { // earlier routes accept forms that apply does not
+	if failed != nil && !errors.Is(failed, v1.ErrInvalid) { // earlier routes accept forms that apply does not
 		warnings = append(warnings, "the effects of this change could not be reviewed: "+failed.Error())
 	}
 	header := infoOf(ctx).res.Header()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -105,7 +106,7 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "shadows", Method: http.MethodGet, Path: "/api/v1/devices/{id}/shadows", Summary: "List a device's named shadows",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (list ShadowList, err error) {
+	}, func(ctx context.Context, p *params) (list v1.ShadowList, err error) {
 		ctx, cancel := context.WithTimeout(ctx, shadowWait)
 		defer cancel()
 		list.Shadows, err = s.backend.Shadows.Names(ctx, p.path("id"), "", shadow.NamedMax)

@@ -33,13 +33,13 @@ func (s *Server) statesRoute() {
 		Parameters: slices.Concat([]*huma.Param{
 			pathParam("id", "device"), required(queryParam("sensor", "sensor name", stringSchema())),
 			queryParam("include", "bad also returns intervals that are bad, stale or uncertain", stringSchema()), afterWriteParam(),
-		}, periodParams(), pageParams(ReadingsLimitMax)),
+		}, periodParams(), pageParams(v1.ReadingsLimitMax)),
 		DefaultStatus: http.StatusOK,
 	}, s.getStates)
 }
 
 func (s *Server) getStates(ctx context.Context, p *params) (list v1.StateIntervalList, err error) {
-	t := timeline{limit: p.limit(ReadingsLimitMax)}
+	t := timeline{limit: p.limit(v1.ReadingsLimitMax)}
 	t.query = store.Query{Device: p.pathDevice(), Sensor: p.oneSensor(), Include: telemetry.QualityText | p.include(telemetry.QualityMarked)}
 	t.query.From, t.query.To = p.period()
 	if c := p.query.Get("cursor"); c != "" {
@@ -64,9 +64,9 @@ func (s *Server) getStates(ctx context.Context, p *params) (list v1.StateInterva
 	case t.last == nil: // an unknown device is an error, an empty range is not
 		_, err = s.backend.Reader.Device(ctx, t.query.Device)
 	case t.query.To <= clock.Micros(time.Now()):
-		t.finish(new(Time(t.query.To)))
+		t.finish(new(v1.Time(t.query.To)))
 	case t.heldUntil() <= clock.Micros(time.Now()):
-		t.finish(new(Time(t.heldUntil())))
+		t.finish(new(v1.Time(t.heldUntil())))
 	default:
 		t.finish(nil)
 	}
@@ -99,10 +99,10 @@ func (t *timeline) prepare(ctx context.Context, s *Server) (_ *stateHistory, err
 		t.query.Include = telemetry.QualityMarked
 	}
 	d, err := s.backend.Reader.Device(ctx, t.query.Device)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	if err != nil && !errors.Is(err, v1.ErrNotFound) {
 		return nil, err
 	}
-	isBoolean := func(r Reading) bool { return r.Sensor == t.query.Sensor && r.Quality&telemetry.QualityBool != 0 }
+	isBoolean := func(r v1.Reading) bool { return r.Sensor == t.query.Sensor && r.Quality&telemetry.QualityBool != 0 }
 	return &stateHistory{server: s, declared: &t.declared, boolean: slices.ContainsFunc(d.Latest, isBoolean)}, nil
 }
 
@@ -145,7 +145,7 @@ func (t *timeline) read(ctx context.Context, r *stateHistory) (more bool, err er
 			return false, nil
 		}
 		q.From = points[len(points)-1].Time + 1
-		q.Limit = min(10*q.Limit, ReadingsLimitMax)
+		q.Limit = min(10*q.Limit, v1.ReadingsLimitMax)
 	}
 	return true, nil
 }
@@ -164,10 +164,10 @@ func readInArrivalOrder(ctx context.Context, r *stateHistory, q store.Query) (po
 			points = points[:n]
 			break
 		}
-		if q.Limit >= ReadingsLimitMax {
-			return nil, false, invalid("the sensor has %d or more readings at %s: select another time range, and check the device's clock", q.Limit, Time(last))
+		if q.Limit >= v1.ReadingsLimitMax {
+			return nil, false, invalid("the sensor has %d or more readings at %s: select another time range, and check the device's clock", q.Limit, v1.Time(last))
 		}
-		q.Limit = min(10*q.Limit, ReadingsLimitMax)
+		q.Limit = min(10*q.Limit, v1.ReadingsLimitMax)
 	}
 	slices.SortStableFunc(points, func(a, b store.Point) int {
 		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Received, b.Received))
@@ -183,22 +183,22 @@ func (t *timeline) add(p *store.Point) {
 	case t.last == nil, t.readings == 0 && p.Time == t.since: // no earlier state reaches into the range
 		t.since = p.Time
 	case p.Time > t.heldUntil(), p.Sensor != t.last.Sensor || p.Value != t.last.Value || (p.Quality^t.last.Quality)&telemetry.QualityBool != 0:
-		t.finish(new(Time(p.Time)))
+		t.finish(new(v1.Time(p.Time)))
 		t.since, t.readings = p.Time, 0
 	}
 	t.last = p
 	t.readings++
 }
 
-func (t *timeline) finish(to *Time) {
+func (t *timeline) finish(to *v1.Time) {
 	key := telemetry.ParseKey(t.last.Sensor)
 	if to != nil && t.heldUntil() < int64(*to) {
-		to = new(Time(t.heldUntil()))
+		to = new(v1.Time(t.heldUntil()))
 	}
 	if t.heldUntil() <= t.since || key.Status != telemetry.StatusGood && !t.showsBad {
 		return
 	}
-	in := v1.StateInterval{From: Time(t.since), To: to, Status: key.Status, Readings: t.readings}
+	in := v1.StateInterval{From: v1.Time(t.since), To: to, Status: key.Status, Readings: t.readings}
 	switch {
 	case key.IsText:
 		in.Kind, in.State = v1.StateText, key.Text

@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -100,7 +101,7 @@ func (o *eventWriter) event(e *Event) {
 	if e.ID != "" {
 		o.seen = e.ID
 	}
-	if o.device != "" && e.Kind != EventGap && e.Anomaly.Device != o.device {
+	if o.device != "" && e.Kind != v1.EventGap && e.Anomaly.Device != o.device {
 		return
 	}
 	if e.ID != "" {
@@ -108,7 +109,7 @@ func (o *eventWriter) event(e *Event) {
 		o.sent = e.ID
 	}
 	o.buf = append(o.buf, "event: "+string(e.Kind)+"\ndata: "...)
-	if e.Kind == EventGap {
+	if e.Kind == v1.EventGap {
 		o.buf = append(o.buf, `{"detail":"events may be missing here: list /api/v1/anomalies"}`...)
 	} else {
 		data, err := json.Marshal(AnomalyOf(&e.Anomaly))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry/senml"
 )
@@ -30,7 +31,7 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 			header("Content-Encoding", "gzip or zstd"),
 		},
 		RequestBody: body("one message per line, an array of messages, one message, or a SenML pack", senml.TypeJSON, senml.TypeCBOR),
-		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "All outcomes are durable")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.Counts](s, "All outcomes are durable")},
 	})
 	s.publishesRoute()
 	s.replayAllRoute()
@@ -38,7 +39,7 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Replay a quarantined message",
 		Parameters:  []*huma.Param{pathParam("id", "quarantined message id")},
 		RequestBody: body("corrected message; leave empty to replay the original"),
-		Responses:   map[string]*huma.Response{"200": jsonResponse[Counts](s, "The message was removed from quarantine")},
+		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.Counts](s, "The message was removed from quarantine")},
 	}, s.postReplay)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -40,7 +41,7 @@ func (n *node) publish(body string, header ...string) reply {
 	return n.do("POST", "/api/v1/telemetry", strings.NewReader(body), header...)
 }
 
-func sameCounts(got api.Counts, received, applied, duplicate, quarantined, refused, unknown int) bool {
+func sameCounts(got v1.Counts, received, applied, duplicate, quarantined, refused, unknown int) bool {
 	return got.Received == received && got.Applied == applied && got.Duplicate == duplicate &&
 		got.Quarantined == quarantined && got.Refused == refused && got.Unknown == unknown
 }
@@ -84,7 +85,7 @@ func TestPublishDecompresses(t *testing.T) {
 	_ = z.Close()
 	for encoding, body := range map[string][]byte{"gzip": gz.Bytes(), "zstd": zs, "identity": []byte(goodLines(1000))} {
 		r := n.publish(string(body), "Content-Type", ndjson, "Content-Encoding", encoding)
-		if c := decode[api.Counts](t, r); r.status != 200 || c.Received != 1000 || c.Applied+c.Duplicate != 1000 {
+		if c := decode[v1.Counts](t, r); r.status != 200 || c.Received != 1000 || c.Applied+c.Duplicate != 1000 {
 			t.Errorf("%s: %d %s", encoding, r.status, r.body)
 		}
 		if encoding == "identity" {
@@ -129,7 +130,7 @@ func TestBodyWithTheTypeThatClientsGiveByThemselvesIsRead(t *testing.T) {
 	n := start(t, api.Config{})
 	for i, kind := range []string{"application/x-www-form-urlencoded", "text/plain;charset=UTF-8", ""} {
 		r := n.publish(good(2*i+1)+"\n"+good(2*i+2), "Content-Type", kind)
-		if c := decode[api.Counts](t, r); r.status != 200 || c.Received != 2 || c.Applied != 2 {
+		if c := decode[v1.Counts](t, r); r.status != 200 || c.Received != 2 || c.Applied != 2 {
 			t.Errorf("%q: %d %s", kind, r.status, r.body)
 		}
 	}
@@ -140,7 +141,7 @@ func TestBadMessagesCostOnlyThemselves(t *testing.T) {
 	n := start(t, api.Config{MessageBytesMax: 128})
 	long := strings.Repeat("x", 1000)
 	r := n.publish(good(1)+"\n"+long+"\n"+good(2)+"\n", "Content-Type", ndjson)
-	c := decode[api.Counts](t, r)
+	c := decode[v1.Counts](t, r)
 	if r.status != 200 || !sameCounts(c, 3, 2, 0, 0, 1, 0) || len(c.Errors) != 1 || c.Errors[0].Line != 2 || !strings.Contains(c.Errors[0].Reason, "128 bytes") {
 		t.Errorf("got %d %s", r.status, r.body)
 	}
@@ -191,7 +192,7 @@ func TestStatusFollowsTheWorstOutcome(t *testing.T) {
 		t.Errorf("refused without a reason: %+v", p.Counts)
 	}
 	n.outcomes(telemetry.Result{Applied: 2, Quarantined: 1, Reason: "element 3"}) // a line that is an array
-	if c := decode[api.Counts](t, n.publish("[]\n", "Content-Type", ndjson)); !sameCounts(c, 3, 2, 0, 1, 0, 0) || len(c.Errors) != 1 {
+	if c := decode[v1.Counts](t, n.publish("[]\n", "Content-Type", ndjson)); !sameCounts(c, 3, 2, 0, 1, 0, 0) || len(c.Errors) != 1 {
 		t.Errorf("array on a line: %+v", c)
 	}
 }
@@ -266,7 +267,7 @@ func TestBodyIsPublishedWhileItArrives(t *testing.T) {
 	}
 	h.release(telemetry.Result{Applied: 1})
 	_ = w.Close()
-	if got := <-done; got.status != 200 || decode[api.Counts](t, got).Applied != 3 {
+	if got := <-done; got.status != 200 || decode[v1.Counts](t, got).Applied != 3 {
 		t.Errorf("got %d %s", got.status, got.body)
 	}
 }
@@ -287,7 +288,7 @@ func TestMessagesInFlightAreBounded(t *testing.T) {
 		}
 	}
 	h.release(telemetry.Result{Applied: 1})
-	if got := <-done; got.status != 200 || decode[api.Counts](t, got).Applied != lines || h.most != 1024 {
+	if got := <-done; got.status != 200 || decode[v1.Counts](t, got).Applied != lines || h.most != 1024 {
 		t.Errorf("got %d %s, at most %d in flight", got.status, got.body, h.most)
 	}
 	for i, p := range h.seen {
@@ -404,7 +405,7 @@ func TestRepeatWithTheSameKeyHearsTheFirstCounts(t *testing.T) {
 	header[3] = "k2"
 	wantProblem(t, n.publish(body, header...), 503)
 	n.cluster.Hook(apitest.Hooks{})
-	if r := n.publish(body, header...); r.status != 200 || decode[api.Counts](t, r).Duplicate != 3 || r.header.Get("Idempotency-Replayed") != "" {
+	if r := n.publish(body, header...); r.status != 200 || decode[v1.Counts](t, r).Duplicate != 3 || r.header.Get("Idempotency-Replayed") != "" {
 		t.Errorf("after 503: %d %s", r.status, r.body)
 	}
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -81,7 +82,7 @@ func (s *Server) listRetainedTopics(ctx context.Context, p *params) (any, error)
 		}
 		q.After = string(after)
 	}
-	list, next, err := listed(ctx, s, p, size, q, s.backend.Retained.Retained, func(m *RetainedMessage) string { return retainedCursor(all, m.Topic) })
+	list, next, err := listed(ctx, s, p, size, q, s.backend.Retained.Retained, func(m *v1.RetainedMessage) string { return retainedCursor(all, m.Topic) })
 	out := retainedTopics{make([]retainedTopic, len(list)), next}
 	for i := range list {
 		out.Topics[i] = retainedTopic{list[i].Topic, list[i].Bytes, list[i].QoS}
@@ -95,7 +96,7 @@ func (s *Server) getRetainedPayload(ctx context.Context, p *params) (any, error)
 		return nil, invalid("invalid topic %q: wildcards are not allowed", topic)
 	}
 	q := RetainedQuery{Filter: topic, Limit: 1, Payload: math.MaxInt32}
-	list, _, err := listed(ctx, s, p, 1, q, s.backend.Retained.Retained, func(*RetainedMessage) string { return "" })
+	list, _, err := listed(ctx, s, p, 1, q, s.backend.Retained.Retained, func(*v1.RetainedMessage) string { return "" })
 	if err != nil {
 		return nil, err
 	}

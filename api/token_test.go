@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestQueriesIncludeTheWriteTheyName(t *testing.T) {
 	n := start(t, api.Config{})
 	r := n.do("POST", "/api/v1/telemetry", strings.NewReader(`{"device_id":"pump-7","timestamp":"2026-01-23T15:00:00Z","sensors":{"s":1}}`), "Content-Type", "application/x-ndjson")
-	counts := decode[api.Counts](t, r)
+	counts := decode[v1.Counts](t, r)
 	if r.status != 200 || counts.Token == "" || r.header.Get("Sluice-Write-Token") != counts.Token {
 		t.Fatalf("got %d %s, header %q", r.status, r.body, r.header.Get("Sluice-Write-Token"))
 	}

@@ -6,16 +6,17 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
 // Tokens are those of people and programs.
 type Tokens interface {
 	// Tokens lists them by name.
-	Tokens(ctx context.Context) ([]Token, error)
+	Tokens(ctx context.Context) ([]v1.Token, error)
 	// CreateToken makes one, which every node that can be reached knows when it returns. ErrInvalid for a name that
 	// is taken, and what else is wrong with the request.
-	CreateToken(ctx context.Context, req TokenRequest) (NewToken, error)
+	CreateToken(ctx context.Context, req v1.TokenRequest) (v1.NewToken, error)
 	// RevokeToken returns when no node that can be reached takes the token any more; ErrNotFound when there is none.
 	RevokeToken(ctx context.Context, name string) error
 }
@@ -28,13 +29,13 @@ func (s *Server) tokenRoutes() {
 	const path = "/api/v1/tokens"
 	register(s, auth.Admin, huma.Operation{
 		OperationID: "tokens", Method: http.MethodGet, Path: path, Summary: "List API tokens, without their secrets", DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, _ *params) (TokenList, error) {
+	}, func(ctx context.Context, _ *params) (v1.TokenList, error) {
 		list, err := s.backend.Tokens.Tokens(ctx)
-		return TokenList{Tokens: notNil(list)}, err
+		return v1.TokenList{Tokens: notNil(list)}, err
 	})
 	receive(s, auth.Admin, huma.Operation{
 		OperationID: "create-token", Method: http.MethodPost, Path: path, Summary: "Create an API token; its secret is shown only once", DefaultStatus: http.StatusCreated,
-	}, func(ctx context.Context, req *TokenRequest) (NewToken, error) {
+	}, func(ctx context.Context, req *v1.TokenRequest) (v1.NewToken, error) {
 		return s.backend.Tokens.CreateToken(ctx, *req)
 	})
 	s.act(auth.Admin, huma.Operation{

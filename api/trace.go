@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -15,7 +16,7 @@ import (
 type Traces interface {
 	// Trace asks all nodes. One that does not answer is named in the answer, and is no error. A device
 	// that nobody knows has a trace too: perhaps all that it has sent was refused.
-	Trace(ctx context.Context, q TraceQuery) (Trace, error)
+	Trace(ctx context.Context, q TraceQuery) (v1.Trace, error)
 	// TraceRefusal notes a message that was refused before it came to the Ingestor. It does not block, and keeps nothing of p.
 	TraceRefusal(p *telemetry.Publish, reason string)
 }
@@ -32,24 +33,24 @@ func (s *Server) traceRoutes() {
 	if t == nil {
 		return
 	}
-	low, high := 1.0, float64(TraceLimitMax)
+	low, high := 1.0, float64(v1.TraceLimitMax)
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "trace", Method: http.MethodGet, Path: "/api/v1/devices/{id}/trace", DefaultStatus: http.StatusOK,
 		Summary:     "Trace a device's recent messages and rejections",
 		Description: "Traces are kept in memory, limited by trace.memory_mib. from and to filter by time of receipt.",
 		Parameters: append(periodParams(), pathParam("id", "device id, or a gateway or client id to see its rejections"),
-			queryParam("limit", "messages", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: TraceLimitDefault})),
-	}, func(ctx context.Context, p *params) (Trace, error) {
-		q := TraceQuery{Device: p.path("id"), Limit: TraceLimitDefault} // that of a client may be any text
+			queryParam("limit", "messages", &huma.Schema{Type: huma.TypeInteger, Minimum: &low, Maximum: &high, Default: v1.TraceLimitDefault})),
+	}, func(ctx context.Context, p *params) (v1.Trace, error) {
+		q := TraceQuery{Device: p.path("id"), Limit: v1.TraceLimitDefault} // that of a client may be any text
 		q.From, q.To = p.period()
 		if text := p.query.Get("limit"); text != "" {
 			var err error
-			if q.Limit, err = strconv.Atoi(text); err != nil || q.Limit < 1 || q.Limit > TraceLimitMax {
-				p.problem("invalid limit %q: use a number from 1 to %d, and set to for older messages", text, TraceLimitMax)
+			if q.Limit, err = strconv.Atoi(text); err != nil || q.Limit < 1 || q.Limit > v1.TraceLimitMax {
+				p.problem("invalid limit %q: use a number from 1 to %d, and set to for older messages", text, v1.TraceLimitMax)
 			}
 		}
 		if err := p.err(); err != nil {
-			return Trace{}, err
+			return v1.Trace{}, err
 		}
 		out, err := t.Trace(ctx, q)
 		out.Messages, out.Refusals, out.Nodes, out.Warnings = notNil(out.Messages), notNil(out.Refusals), notNil(out.Nodes), notNil(out.Warnings)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
@@ -29,9 +30,9 @@ type Watch interface {
 	Target(ctx context.Context, perMonth float64) error
 	// Range says what a sensor can measure, on every device; clear makes it
 	// unknown again. ErrInvalid for an empty range.
-	Range(ctx context.Context, r SensorRange, clear bool) error
+	Range(ctx context.Context, r v1.SensorRange, clear bool) error
 	// Settings are what Target and Range have set, and which shards do not follow yet.
-	Settings(ctx context.Context) (WatchSettings, error)
+	Settings(ctx context.Context) (v1.WatchSettings, error)
 }
 
 const (
@@ -72,9 +73,9 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "settings", Method: http.MethodGet, Path: "/api/v1/anomalies/settings", Summary: "Get the false alarm target and physical sensor ranges",
 		DefaultStatus: http.StatusOK,
-	}, func(ctx context.Context, p *params) (WatchSettings, error) {
+	}, func(ctx context.Context, p *params) (v1.WatchSettings, error) {
 		if err := p.err(); err != nil {
-			return WatchSettings{}, err
+			return v1.WatchSettings{}, err
 		}
 		return s.backend.Watch.Settings(ctx)
 	})
@@ -112,7 +113,7 @@ func (s *Server) rangeRoutes(mux *http.ServeMux, done map[string]*huma.Response)
 			return err
 		}
 		return s.watched(w, r, func(ctx context.Context) error {
-			return s.backend.Watch.Range(ctx, SensorRange{Sensor: name}, true)
+			return s.backend.Watch.Range(ctx, v1.SensorRange{Sensor: name}, true)
 		})
 	})
 }
@@ -131,9 +132,9 @@ func (s *Server) setRange(w http.ResponseWriter, r *http.Request, p *params) err
 		return newProblem(http.StatusBadRequest, `invalid range: send a body such as {"min":-40,"max":125}`)
 	}
 	err = s.watched(w, r, func(ctx context.Context) error {
-		return s.backend.Watch.Range(ctx, SensorRange{Sensor: name, Min: Float(*want.Min), Max: Float(*want.Max)}, false)
+		return s.backend.Watch.Range(ctx, v1.SensorRange{Sensor: name, Min: v1.Float(*want.Min), Max: v1.Float(*want.Max)}, false)
 	})
-	if errors.Is(err, ErrInvalid) {
+	if errors.Is(err, v1.ErrInvalid) {
 		return newProblem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return err
@@ -154,7 +155,7 @@ func (s *Server) setTarget(w http.ResponseWriter, r *http.Request, p *params) er
 		return newProblem(http.StatusBadRequest, `invalid false alarm target: send a body such as {"alarms_per_device_month":1}`)
 	}
 	err = s.watched(w, r, func(ctx context.Context) error { return s.backend.Watch.Target(ctx, *want.PerMonth) })
-	if errors.Is(err, ErrInvalid) {
+	if errors.Is(err, v1.ErrInvalid) {
 		return newProblem(http.StatusUnprocessableEntity, "%v", err)
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -14,7 +15,7 @@ import (
 func TestOperatorsSayWhatIsNoAnomaly(t *testing.T) {
 	n := start(t, api.Config{})
 	n.cluster.Insert("pump-1", store.Point{Time: 1_000_000, Received: 1_000_000, Sensor: "t", Value: 1})
-	n.cluster.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "pump-1", Opened: 1_000_000, Severity: 60})
+	n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "pump-1", Opened: 1_000_000, Severity: 60})
 	later := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
 	for _, c := range []struct {
 		method, path, body string

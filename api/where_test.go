@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -18,7 +19,7 @@ func TestFleetIsSelectedPageByPage(t *testing.T) {
 	path := "/api/v1/devices?limit=4&where=" + url.QueryEscape(`id like "pump-*" and attributes.model = "m1" and last_seen >= "1970-01-01T00:00:10Z"`)
 	var got []string
 	for cursor := ""; ; {
-		page := decode[api.DeviceList](t, n.get(path+"&cursor="+cursor))
+		page := decode[v1.DeviceList](t, n.get(path+"&cursor="+cursor))
 		for _, d := range page.Devices {
 			got = append(got, d.ID)
 		}

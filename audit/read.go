@@ -13,8 +13,8 @@ import (
 )
 
 // ParsePosition reads what String has written.
-func ParsePosition(text string) (Position, error) {
-	p := Position{}
+func ParsePosition(text string) (chain.Position, error) {
+	p := chain.Position{}
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		name, number, _ := strings.Cut(strings.TrimSpace(part), ":")
 		n, err := strconv.ParseUint(number, 10, 64)
@@ -34,7 +34,7 @@ const readBytes = 1 << 20
 
 // Read passes the lines of the log to each: every log in its order, and together about in that of time. ask brings a
 // question to the shard of the log.
-func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([]byte, error), s Selection, each func(line []byte) error) error {
+func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([]byte, error), s chain.Selection, each func(line []byte) error) error {
 	var logs []*reader
 	for l := chain.Acts; l <= chain.Refusals; l++ {
 		if s.Log == "" || s.Log == l.String() {
@@ -67,7 +67,7 @@ func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([
 	}
 }
 
-func selects(s *Selection, r *Record) bool {
+func selects(s *chain.Selection, r *Record) bool {
 	return (s.Who == "" || s.Who == r.Who) && (s.Action == "" || s.Action == r.Action) &&
 		(s.From.IsZero() || r.Time >= s.From.UTC().Format(timeForm)) && (s.To.IsZero() || r.Time < s.To.UTC().Format(timeForm))
 }

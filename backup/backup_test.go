@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -258,10 +259,10 @@ func TestABackupWhoseParentIsPrunedMeanwhileIsNone(t *testing.T) {
 }
 
 // cutInto makes segments of flushes that have one row each.
-func cutInto(random *rand.Rand, flushes uint64) (list []parquet.Segment) {
+func cutInto(random *rand.Rand, flushes uint64) (list []store.Segment) {
 	for at := uint64(0); at < flushes; {
 		to := min(flushes, at+1+random.Uint64N(4))
-		list, at = append(list, parquet.Segment{From: at, To: to, Rows: to - at, Parts: int(to - at)}), to
+		list, at = append(list, store.Segment{From: at, To: to, Rows: to - at, Parts: int(to - at)}), to
 	}
 	return list
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
@@ -204,9 +205,9 @@ func (c *cluster) BackupSnapshot(_ context.Context, of transfer.Source) (io.Read
 	})
 }
 
-func (c *cluster) BackupFiles(ctx context.Context, of transfer.Source, r parquet.Range) (io.ReadCloser, error) {
+func (c *cluster) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
 	return stream(func(w *transfer.Writer) error {
-		return c.files.Export(ctx, of.Shard, r, func(seg parquet.Segment, body io.Reader) error { return w.Item(seg, body) })
+		return c.files.Export(ctx, of.Shard, r, func(seg store.Segment, body io.Reader) error { return w.Item(seg, body) })
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -17,25 +17,25 @@ const fragmentsMax = 8
 
 // compareFiles finds out which of the files that a repository has are kept for a store with these segments, and what has to be
 // copied, up to an entry. Replicas compact at different times, so it goes by the rows, between ends that both have.
-func compareFiles(have []File, store []parquet.Segment, upTo uint64) (keep []File, want []parquet.Range, err error) {
+func compareFiles(have []File, segments []store.Segment, upTo uint64) (keep []File, want []store.Range, err error) {
 	for at := uint64(0); at < upTo; {
-		if len(store) == 0 || store[0].From != at {
+		if len(segments) == 0 || segments[0].From != at {
 			return nil, nil, fmt.Errorf("its leader is missing the rows after entry %d: see the alarms in sluice status", at)
 		}
 		for len(have) > 0 && have[0].Segment.From < at {
 			have = have[1:]
 		}
-		if n, k := sameRows(have, store, upTo); n > 0 {
-			keep, at, store = append(keep, have[:n]...), store[k-1].To, store[k:]
+		if n, k := sameRows(have, segments, upTo); n > 0 {
+			keep, at, segments = append(keep, have[:n]...), segments[k-1].To, segments[k:]
 			continue
 		}
-		end := min(store[0].To, upTo)
+		end := min(segments[0].To, upTo)
 		if n := len(want); n > 0 && want[n-1].To == at {
 			want[n-1].To = end
 		} else {
-			want = append(want, parquet.Range{From: at, To: end})
+			want = append(want, store.Range{From: at, To: end})
 		}
-		at, store = end, store[1:]
+		at, segments = end, segments[1:]
 	}
 	return keep, want, nil
 }
@@ -48,14 +48,14 @@ type extentOfRows struct {
 }
 
 // add reports whether a segment goes on from the others, and has its rows.
-func (e *extentOfRows) add(seg *parquet.Segment) bool {
+func (e *extentOfRows) add(seg *store.Segment) bool {
 	follows := seg.From == e.to && !seg.Expired
 	*e = extentOfRows{seg.To, e.rows + seg.Rows, e.messages + seg.Messages, max(e.received, seg.MaxReceived), max(e.erased, seg.Erased)}
 	return follows
 }
 
 // sameRows tells how many of the first files stand for how many of the first segments; 0 if none do.
-func sameRows(have []File, store []parquet.Segment, upTo uint64) (n, k int) {
+func sameRows(have []File, store []store.Segment, upTo uint64) (n, k int) {
 	ours := extentOfRows{to: store[0].From}
 	theirs := ours
 	for n == 0 || ours.to != theirs.to {
@@ -106,7 +106,7 @@ func unfinishedName(cluster string, id telemetry.ShardID) string {
 }
 
 // copyFiles makes the files of a shard those of a store, up to an entry.
-func (p *pass) copyFiles(ctx context.Context, id telemetry.ShardID, s *Shard, store []parquet.Segment, upTo uint64) error {
+func (p *pass) copyFiles(ctx context.Context, id telemetry.ShardID, s *Shard, store []store.Segment, upTo uint64) error {
 	var have []File
 	if err := p.repo.getDocument(ctx, s.Files, &have); err != nil {
 		return err
@@ -154,7 +154,7 @@ func (p *pass) copyFiles(ctx context.Context, id telemetry.ShardID, s *Shard, st
 }
 
 // fetchFiles copies the files of a range, which they have to fill.
-func (p *pass) fetchFiles(ctx context.Context, id telemetry.ShardID, r parquet.Range, copied func(File) error) error {
+func (p *pass) fetchFiles(ctx context.Context, id telemetry.ShardID, r store.Range, copied func(File) error) error {
 	body, err := p.cluster.BackupFiles(ctx, p.source(id), r)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // Manifest is one backup.
@@ -68,8 +68,8 @@ type Base struct {
 
 // File is one of the embedded store.
 type File struct {
-	Segment parquet.Segment `json:"segment"`
-	Blob    Blob            `json:"blob,omitzero"` // none if it has expired
+	Segment store.Segment `json:"segment"`
+	Blob    Blob          `json:"blob,omitzero"` // none if it has expired
 }
 
 // Logs has entries of all shards.

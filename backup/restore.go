@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/transfer"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -410,7 +410,7 @@ func send(ctx context.Context, write func(io.Writer) error, request func(io.Read
 		if cause := <-written; cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
 			return cause
 		}
-		if err == nil || try == sendTries || errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) {
+		if err == nil || try == sendTries || errors.Is(err, v1.ErrConflict) || errors.Is(err, v1.ErrInvalid) {
 			return err
 		}
 		select {

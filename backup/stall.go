@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // stallTimeout is how long a node may send nothing. It is longer than every timeout of the node itself, whose errors say more.
@@ -41,7 +41,7 @@ func (s timeoutSource) BackupSnapshot(ctx context.Context, of transfer.Source) (
 	return withReadTimeout(s.Source.BackupSnapshot(ctx, of))
 }
 
-func (s timeoutSource) BackupFiles(ctx context.Context, of transfer.Source, r parquet.Range) (io.ReadCloser, error) {
+func (s timeoutSource) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
 	return withReadTimeout(s.Source.BackupFiles(ctx, of, r))
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -27,7 +27,7 @@ type Source interface {
 	BackupDescription(ctx context.Context, known uint64) (transfer.Description, error)
 	BackupLog(context.Context, transfer.LogRequest) (transfer.Log, error)
 	BackupSnapshot(context.Context, transfer.Source) (io.ReadCloser, error)
-	BackupFiles(context.Context, transfer.Source, parquet.Range) (io.ReadCloser, error)
+	BackupFiles(context.Context, transfer.Source, store.Range) (io.ReadCloser, error)
 	BackupFirmware(ctx context.Context, sha256 string) (io.ReadCloser, error)
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
 )
@@ -55,7 +55,7 @@ func (o *databaseRun) judge(ctx context.Context) (c counted, err error) {
 	}
 	o.say("counting")
 	// Rows of publishes that were cut off must not make up for rows that are lost: all that was flushed has to be there.
-	var ledger api.LedgerCounts
+	var ledger v1.LedgerCounts
 	if err := o.patiently(ctx, func(ctx context.Context) (err error) { ledger, err = LedgerOf(ctx, o.cluster); return err }); err != nil {
 		return c, err
 	}

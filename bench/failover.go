@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -315,7 +315,7 @@ func leadersOf(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardI
 		return nil, err
 	}
 	for _, n := range st.Nodes {
-		if n.State != api.NodeAlive {
+		if n.State != v1.NodeAlive {
 			return nil, fmt.Errorf("node %s is %s", n.ID, n.State)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // JobsConfig of a job for a fleet.
@@ -137,7 +138,7 @@ func (j *Jobs) measure(ctx context.Context, c *devcluster.Cluster, cl *client.Cl
 	})
 	all.Go(func() error {
 		defer close(over)
-		spec := jobs.Spec{ID: jobName, Targets: targets.Set{Where: `attributes.model = "lamp"`}, Document: []byte(`{"operation":"install","url":"https://updates.example/lamp-1.2.0.bin"}`)}
+		spec := jobspec.Spec{ID: jobName, Targets: targets.Set{Where: `attributes.model = "lamp"`}, Document: []byte(`{"operation":"install","url":"https://updates.example/lamp-1.2.0.bin"}`)}
 		if _, err := cl.CreateJob(working, spec); err != nil {
 			return err
 		}

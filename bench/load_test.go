@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 )
 
@@ -53,16 +53,16 @@ func TestLoadKeepsToItsWindow(t *testing.T) {
 func TestLedgerFailsOnLossAndOnSurplus(t *testing.T) {
 	for _, c := range []struct {
 		tally  Tally
-		ledger api.LedgerCounts
+		ledger v1.LedgerCounts
 		want   bool
 	}{
-		{Tally{10, 10}, api.LedgerCounts{Applied: 10, Flushed: 4, Pending: 6, Duplicate: 3}, true},
-		{Tally{12, 10}, api.LedgerCounts{Applied: 11, Pending: 11}, true},
-		{Tally{10, 10}, api.LedgerCounts{Applied: 9, Pending: 9}, false},
-		{Tally{10, 10}, api.LedgerCounts{Applied: 11, Pending: 11}, false},
-		{Tally{10, 10}, api.LedgerCounts{Applied: 10, Flushed: 4, Pending: 5}, false},
-		{Tally{11, 10}, api.LedgerCounts{Applied: 10, Pending: 10, Quarantined: 1}, false},
-		{Tally{}, api.LedgerCounts{}, false},
+		{Tally{10, 10}, v1.LedgerCounts{Applied: 10, Flushed: 4, Pending: 6, Duplicate: 3}, true},
+		{Tally{12, 10}, v1.LedgerCounts{Applied: 11, Pending: 11}, true},
+		{Tally{10, 10}, v1.LedgerCounts{Applied: 9, Pending: 9}, false},
+		{Tally{10, 10}, v1.LedgerCounts{Applied: 11, Pending: 11}, false},
+		{Tally{10, 10}, v1.LedgerCounts{Applied: 10, Flushed: 4, Pending: 5}, false},
+		{Tally{11, 10}, v1.LedgerCounts{Applied: 10, Pending: 10, Quarantined: 1}, false},
+		{Tally{}, v1.LedgerCounts{}, false},
 	} {
 		if got := c.tally.against(c.ledger); got.Passed != c.want {
 			t.Errorf("%+v against %+v: got %+v, want %v", c.tally, c.ledger, got, c.want)

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -49,7 +49,7 @@ func (t Tally) Ledger(ctx context.Context, c *devcluster.Cluster) report.Check {
 }
 
 // against wants acked <= applied <= sent: a message without an answer may have been applied or not.
-func (t Tally) against(l api.LedgerCounts) report.Check {
+func (t Tally) against(l v1.LedgerCounts) report.Check {
 	return report.Check{
 		Name:   "The cluster's ledger has every acknowledged message once",
 		Passed: t.Acked > 0 && t.Acked <= l.Applied && l.Applied <= t.Sent && l.Quarantined == 0 && l.Applied == l.Flushed+l.Pending,
@@ -60,10 +60,10 @@ func (t Tally) against(l api.LedgerCounts) report.Check {
 }
 
 // LedgerOf asks the first node for the totals of the cluster.
-func LedgerOf(ctx context.Context, c *devcluster.Cluster) (api.LedgerCounts, error) {
+func LedgerOf(ctx context.Context, c *devcluster.Cluster) (v1.LedgerCounts, error) {
 	cl, err := c.Nodes()[0].Client()
 	if err != nil {
-		return api.LedgerCounts{}, err
+		return v1.LedgerCounts{}, err
 	}
 	defer cl.Close()
 	l, err := cl.Ledger(ctx)

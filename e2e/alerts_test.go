@@ -14,7 +14,6 @@ import (
 
 	"github.com/sluice-iot/sluice/alerts/webhook"
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -49,7 +48,7 @@ func newReceiver(t *testing.T) *receiver {
 func (r *receiver) serve(w http.ResponseWriter, req *http.Request) {
 	body, err := io.ReadAll(req.Body)
 	var e webhook.Event
-	var a api.Anomaly
+	var a v1.Anomaly
 	if err == nil {
 		err = json.Unmarshal(body, &e)
 	}
@@ -141,7 +140,7 @@ func testAnomalyEventsOutliveTheNodeThatHadThem(t *testing.T) {
 	leader, other := leaderOf(t, c, device)
 	subscriber := dialMQTT(t, other, mqttOptions{id: "operator", clean: true})
 	subscriber.subscribe("anomalies/+", 1)
-	stream := make(chan api.Anomaly, 16)
+	stream := make(chan v1.Anomaly, 16)
 	go func() {
 		for e, err := range clientOf(t, other).Events(t.Context(), client.EventsQuery{}) {
 			if err != nil {
@@ -218,7 +217,7 @@ func testOperatorsWordsTakeEffect(t *testing.T) {
 	wants(t, "end of a maintenance", succeeds(t, n, "anomalies", "maintenance", "kiln-2", "--clear"), "kiln-2", "again")
 	post(t, c.Nodes()[1], reading("kiln-1", 1, 999)+reading("kiln-2", 1, 999))
 	list := succeeds(t, c.Nodes()[2], "anomalies", "--json")
-	var a api.Anomaly
+	var a v1.Anomaly
 	if err := json.Unmarshal([]byte(list), &a); err != nil || a.DeviceID != "kiln-2" || a.Closed != nil {
 		t.Fatalf("anomalies %s, error %v, want one of kiln-2 that is open", list, err)
 	}

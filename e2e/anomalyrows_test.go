@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -90,11 +90,11 @@ func (p *press) file(t *testing.T, rows int) string {
 }
 
 // detected is what sluice detect says of the first rows.
-func (p *press) detected(t *testing.T, rows int) (list []api.Anomaly, scores string) {
+func (p *press) detected(t *testing.T, rows int) (list []v1.Anomaly, scores string) {
 	t.Helper()
 	args := []string{"detect", p.file(t, rows), "--device", "device_id", "--range", "amps=0:100"}
 	for line := range strings.Lines(sluice(t, append(slices.Clone(args), "--json", "--alerts")...)) {
-		var a api.Anomaly
+		var a v1.Anomaly
 		if err := json.Unmarshal([]byte(line), &a); err != nil {
 			t.Fatal(err)
 		}
@@ -147,19 +147,19 @@ func (c *table) anomalies(device string) []string {
 }
 
 // inTable writes an anomaly as a row of the table.
-func inTable(a *api.Anomaly) string {
+func inTable(a *v1.Anomaly) string {
 	const form = "2006-01-02T15:04:05"
 	closed := "open"
 	if a.Closed != nil {
 		closed = time.UnixMicro(int64(*a.Closed)).UTC().Format(form)
 	}
 	out := []string{a.DeviceID, a.Sensor, time.UnixMicro(int64(a.Opened)).UTC().Format(form), closed}
-	f := func(x api.Float) string { return strconv.FormatFloat(float64(x), 'g', -1, 64) }
+	f := func(x v1.Float) string { return strconv.FormatFloat(float64(x), 'g', -1, 64) }
 	return strings.Join(append(out, f(a.Severity), a.Cause, f(a.Value), f(a.Expected), f(a.Low), f(a.High), "("+a.Shares+")"), " ")
 }
 
 // holds waits until the table has exactly what the file says of the first rows.
-func (c *table) holds(what string, p *press, rows int) []api.Anomaly {
+func (c *table) holds(what string, p *press, rows int) []v1.Anomaly {
 	c.t.Helper()
 	list, _ := p.detected(c.t, rows)
 	var want, got []string
@@ -228,12 +228,12 @@ func moveAway(t *testing.T, c *devcluster.Cluster, device string) (other *devclu
 		t.Fatal(err)
 	}
 	first := c.Nodes()[0]
-	placed(t, first, "the new node has replicas", func(st *api.Status, holds map[string]int) bool {
+	placed(t, first, "the new node has replicas", func(st *v1.Status, holds map[string]int) bool {
 		return len(st.Nodes) == 4 && holds["n3"] > 0 && len(st.Moves) == 0
 	})
 	leader, other := leaderOf(t, c, device)
 	succeeds(t, other, "drain", leader.ID)
-	placed(t, other, "the node that led is empty", func(st *api.Status, holds map[string]int) bool {
+	placed(t, other, "the node that led is empty", func(st *v1.Status, holds map[string]int) bool {
 		return holds[leader.ID] == 0 && len(st.Moves) == 0
 	})
 	return other
@@ -294,7 +294,7 @@ func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
 		post(t, n, b.String())
 	}
 	feed(0, 700)
-	var before [2]api.Anomaly
+	var before [2]v1.Anomaly
 	for i, device := range []string{"oven-1", "oven-2"} {
 		list := anomaliesOf(t, n, device)
 		if len(list) != 1 || list[0].Closed == nil || list[0].Normal {
@@ -326,10 +326,10 @@ func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
 }
 
 // anomaliesOf lists a device's, newest first, without silence.
-func anomaliesOf(t *testing.T, n *devcluster.Node, device string) (list []api.Anomaly) {
+func anomaliesOf(t *testing.T, n *devcluster.Node, device string) (list []v1.Anomaly) {
 	t.Helper()
 	for line := range strings.Lines(succeeds(t, n, "anomalies", "--device", device, "--json")) {
-		var a api.Anomaly
+		var a v1.Anomaly
 		if err := json.Unmarshal([]byte(line), &a); err != nil {
 			t.Fatal(err)
 		}

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -44,7 +44,7 @@ func testNoActIsMissingFromTheAuditLog(t *testing.T) {
 			all.Go(func() {
 				for i := range 10 {
 					begun <- struct{}{}
-					_, _ = cl.CreateToken(t.Context(), api.TokenRequest{Name: fmt.Sprintf("t%d", first+i), Role: auth.Viewer, Expires: "1d"}) // or not: the list says
+					_, _ = cl.CreateToken(t.Context(), v1.TokenRequest{Name: fmt.Sprintf("t%d", first+i), Role: auth.Viewer, Expires: "1d"}) // or not: the list says
 				}
 			})
 		}
@@ -64,7 +64,7 @@ func testNoActIsMissingFromTheAuditLog(t *testing.T) {
 	home := telemetry.ShardOf(chain.Home, shards)
 	var leader *devcluster.Node
 	testenv.Eventually(t, "the shard of the log has a leader", func() bool {
-		var st api.Status
+		var st v1.Status
 		if err := json.Unmarshal([]byte(succeeds(t, other, "status", "--json")), &st); err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
@@ -116,7 +116,7 @@ func TestAFleetOfAWSMovesIn(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 
-	var made api.Registered
+	var made v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "register", "lamp-3", "--token", "--json")), &made); err != nil {
 		t.Fatal(err)
 	}

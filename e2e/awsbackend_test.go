@@ -16,7 +16,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -112,7 +112,7 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 	viewer := strings.Fields(runAsOwner(t, n, "token", "create", "dashboard", "--role", "viewer", "--aws"))
 	value := func(variable string) string { _, v, _ := strings.Cut(variable, "="); return v }
 	wants(t, "tokens", runAsOwner(t, n, "token", "list"), value(operator[0]))
-	var lamp api.Registered
+	var lamp v1.Registered
 	if err := json.Unmarshal([]byte(runAsOwner(t, n, "device", "register", "lamp", "--token", "--json")), &lamp); err != nil {
 		t.Fatal(err)
 	}

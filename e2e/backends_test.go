@@ -8,7 +8,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -70,7 +70,7 @@ func testBackendsMissNoTelemetry(t *testing.T) {
 	const messages = 600
 	postNumbers(t, nodes[1], "c", 0, messages)
 	testenv.Eventually(t, "an alarm names the subscriber", func() bool {
-		return strings.Contains(strings.Join(ask[api.Status](t, nodes[2], "/api/v1/status").Alarms, "\n"), `MQTT subscriber "archive" is disconnected`)
+		return strings.Contains(strings.Join(ask[v1.Status](t, nodes[2], "/api/v1/status").Alarms, "\n"), `MQTT subscriber "archive" is disconnected`)
 	})
 	for _, id := range []string{"worker-1", "worker-2"} {
 		leave(dialMQTT(t, nodes[1], mqttOptions{id: id, clean: true, brief: true}))

@@ -24,7 +24,6 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	backups "github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/bench"
@@ -231,7 +230,7 @@ func hasAcknowledged(t *testing.T, c *devcluster.Cluster, fleet []*bench.Survivo
 	return stored
 }
 
-func totalsOf(t *testing.T, n *devcluster.Node) api.LedgerCounts {
+func totalsOf(t *testing.T, n *devcluster.Node) v1.LedgerCounts {
 	t.Helper()
 	l, err := clientOf(t, n).Ledger(t.Context())
 	if err != nil {

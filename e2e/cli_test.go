@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -96,8 +96,8 @@ func testCommandsOfReadersAndOperators(t *testing.T) {
 
 	wants(t, "status", succeeds(t, b, "status"), "n0    a     alive", "n2    c     alive", "shards: 3, all with a leader", "received 3 = refused 0 + quarantined 0 + duplicate 0 + applied 3")
 	var status struct {
-		api.Status
-		Ledger api.Ledger `json:"ledger"`
+		v1.Status
+		Ledger v1.Ledger `json:"ledger"`
 	}
 	if err := json.Unmarshal([]byte(succeeds(t, b, "status", "--json")), &status); err != nil || len(status.Nodes) != 3 || len(status.Shards) != 3 || status.Ledger.Totals.Applied != 3 {
 		t.Errorf("status --json: %v\n%+v", err, status)
@@ -111,7 +111,7 @@ func testCommandsOfReadersAndOperators(t *testing.T) {
 	if out := succeeds(t, b, "query", "pump-7", "--format", "csv", "--sensor", "temperature", "--from", "2026-01-23T15:24:47Z"); out != "time,sensor,value,score,quality\n2026-01-23T15:24:47.123456Z,temperature,21.53,0,4\n" {
 		t.Errorf("query as CSV:\n%s", out)
 	}
-	var list api.ReadingList
+	var list v1.ReadingList
 	if err := json.Unmarshal([]byte(succeeds(t, third, "query", "pump-7", "--format", "json", "--limit", "0")), &list); err != nil || len(list.Readings) != 3 {
 		t.Errorf("query as JSON: %v, %+v", err, list)
 	}
@@ -155,7 +155,7 @@ func testQuarantineByCommand(t *testing.T) {
 	if counts, err := clientOf(t, a).Publish(t.Context(), []byte(`{"device_id":"q1","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":[[1]]}}`+"\n"+`{"device_id":"q1","sensors":{"ok":1}}`), ""); err != nil || counts.Quarantined != 1 {
 		t.Fatalf("%+v, %v", counts, err)
 	}
-	var q api.Quarantined
+	var q v1.Quarantined
 	if err := json.Unmarshal([]byte(succeeds(t, b, "quarantine", "list", "--json")), &q); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestAnomaliesAreFollowed(t *testing.T) {
 	imports(t, c.Nodes()[0], file, "--device-id", "hot")
 	var first struct {
 		Event   string
-		Anomaly api.Anomaly
+		Anomaly v1.Anomaly
 	}
 	if err := events.Decode(&first); err != nil || first.Event != "opened" || first.Anomaly.DeviceID != "hot" {
 		t.Errorf("followed %+v, %v", first, err)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -98,7 +98,7 @@ func testRetainedMessagesAreListedAndDeletedByFilter(t *testing.T) {
 	testenv.Eventually(t, "the retained message", func() bool { return len(watcher.received()) == 1 })
 
 	n := c.Nodes()[2]
-	var list api.RetainedList
+	var list v1.RetainedList
 	if err := json.Unmarshal([]byte(succeeds(t, n, "retained", "list", "site/+/state", "--limit", "0", "--json")), &list); err != nil {
 		t.Fatal(err)
 	}

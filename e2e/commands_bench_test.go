@@ -12,8 +12,8 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -74,7 +74,7 @@ func BenchmarkCommands(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer cl.Close()
-	for _, err := cl.FleetCommand(b.Context(), "none", 0); !errors.Is(err, api.ErrNotFound); _, err = cl.FleetCommand(b.Context(), "none", 0) {
+	for _, err := cl.FleetCommand(b.Context(), "none", 0); !errors.Is(err, v1.ErrNotFound); _, err = cl.FleetCommand(b.Context(), "none", 0) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	b.Run("one", func(b *testing.B) { oneCommand(b, c, cl) })
@@ -82,7 +82,7 @@ func BenchmarkCommands(b *testing.B) {
 	b.Run("away", func(b *testing.B) { fleetCommand(b, c, cl, 100_000, false) })
 }
 
-var blink = api.CommandRequest{Name: "blink"}
+var blink = v1.CommandRequest{Name: "blink"}
 
 func oneCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client) {
 	const rounds = 500
@@ -119,7 +119,7 @@ func fleetCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client, n int,
 		obey(b, c.Nodes()[i/10%3], devices[i:i+10], func() {})
 	}
 	began := time.Now()
-	sent, err := cl.SendFleetCommand(b.Context(), api.FleetCommandRequest{CommandRequest: blink, Targets: targets.Set{IDs: devices}})
+	sent, err := cl.SendFleetCommand(b.Context(), v1.FleetCommandRequest{CommandRequest: blink, Targets: targets.Set{IDs: devices}})
 	if err != nil {
 		b.Fatal(err)
 	}

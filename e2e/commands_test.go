@@ -17,8 +17,8 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -50,7 +50,7 @@ func TestCommandsHaveAnIdADeadlineAndAResult(t *testing.T) {
 	defer x.api.Close()
 	testenv.Eventually(t, "the cluster has commands", func() bool {
 		_, err := x.api.FleetCommand(t.Context(), "none", 0)
-		return errors.Is(err, api.ErrNotFound)
+		return errors.Is(err, v1.ErrNotFound)
 	})
 	t.Run("with mosquitto", x.mosquitto)
 	t.Run("to a device that is away", x.away)
@@ -59,7 +59,7 @@ func TestCommandsHaveAnIdADeadlineAndAResult(t *testing.T) {
 	t.Run("the SDK of AWS, and whose commands a device may touch", x.sdk)
 }
 
-func (x *commanded) status(t *testing.T, device, id, want string) (c api.Command) {
+func (x *commanded) status(t *testing.T, device, id, want string) (c v1.Command) {
 	t.Helper()
 	testenv.Eventually(t, fmt.Sprintf("command %s of %s is %s", id, device, want), func() bool {
 		c, _ = x.api.Command(t.Context(), device, id, 0) // it may not be there yet
@@ -172,7 +172,7 @@ func (x *commanded) fleet(t *testing.T) {
 	}
 	args := []string{"send", "--where", `attributes.model = "x0"`, `{"dim":5}`, "--id", "dim"}
 	wants(t, "sent", x.run(t, 2, 0, args...), "dim  30 devices")
-	var again api.SentFleetCommand
+	var again v1.SentFleetCommand
 	if err := json.Unmarshal([]byte(x.run(t, 0, 0, append(args, "--json")...)), &again); err != nil || again.Repeated != lamps || again.Created != 0 {
 		t.Errorf("sent again: %+v, %v", again, err)
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/targets"
-	jobspec "github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 const (
@@ -98,12 +98,12 @@ func (f *shownFleet) wayDown() {
 	for device, word := range map[string]string{"oven-0": "eco", "odd:1@x": markup} {
 		_, err := f.admin.UpdateShadow(ctx, client.ShadowID{Device: device}, fmt.Appendf(nil, `{"state":{"desired":{"mode":%s},"reported":{"mode":"full"}}}`, text(word)), nil)
 		f.must(err)
-		_, err = f.admin.SendCommand(ctx, device, api.CommandRequest{Name: "calibrate", CommandContent: api.CommandContent{Text: word}})
+		_, err = f.admin.SendCommand(ctx, device, v1.CommandRequest{Name: "calibrate", CommandContent: v1.CommandContent{Text: word}})
 		f.must(err)
-		_, err = f.admin.Register(ctx, []api.Registration{{Device: device, Token: true, Note: word}})
+		_, err = f.admin.Register(ctx, []v1.Registration{{Device: device, Token: true, Note: word}})
 		f.must(err)
 	}
-	_, err := f.admin.Register(ctx, []api.Registration{{Device: "oven-boxed", Token: true}})
+	_, err := f.admin.Register(ctx, []v1.Registration{{Device: "oven-boxed", Token: true}})
 	f.must(err)
 	_, err = f.admin.CreateJob(ctx, jobspec.Spec{ID: "descale", Targets: targets.Set{IDs: []string{"oven-0"}}, Document: []byte(`{"operation":"descale"}`)})
 	f.must(err)
@@ -111,8 +111,8 @@ func (f *shownFleet) wayDown() {
 
 func (f *shownFleet) findings() {
 	_, err := f.admin.PostFindings(f.t.Context(),
-		api.Finding{Source: "forest", DeviceID: "oven-1", Sensor: "power", Opened: new(api.Time(f.ovens.Add(-100 * ovenEvery).UnixMicro())), Severity: new(80.0), Cause: "unlike its history"},
-		api.Finding{Source: "forest", DeviceID: "odd:1@x", Sensor: markup, Opened: new(api.Time(f.now.AddDate(-1, 0, 0).UnixMicro())), Severity: new(55.0), Cause: markup})
+		v1.Finding{Source: "forest", DeviceID: "oven-1", Sensor: "power", Opened: new(v1.Time(f.ovens.Add(-100 * ovenEvery).UnixMicro())), Severity: new(80.0), Cause: "unlike its history"},
+		v1.Finding{Source: "forest", DeviceID: "odd:1@x", Sensor: markup, Opened: new(v1.Time(f.now.AddDate(-1, 0, 0).UnixMicro())), Severity: new(55.0), Cause: markup})
 	f.must(err)
 }
 
@@ -123,7 +123,7 @@ func (f *shownFleet) bandIsTheShards() {
 		f.must(err)
 		list, err := f.admin.Expected(f.t.Context(), client.ReadingsQuery{Device: a.DeviceID, Sensor: a.Sensor, From: at, Page: 5}, 2, "")
 		f.must(err)
-		if !slices.ContainsFunc(list.Readings, func(r api.ExpectedReading) bool {
+		if !slices.ContainsFunc(list.Readings, func(r v1.ExpectedReading) bool {
 			return r.Time == a.Opened && r.Value == a.Value && r.Expected == a.Expected && r.Low == a.Low && r.High == a.High && r.Value > r.High
 		}) {
 			f.t.Errorf("the shard has said %+v, the plot gets %+v", a, list.Readings)

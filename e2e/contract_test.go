@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -81,7 +81,7 @@ func testRedeliveryToAnotherNodeIsADuplicateNotASecondRow(t *testing.T) {
 	line := `{"device_id":"again","timestamp":"2026-01-23T15:24:46.123456","sensors":{"temperature":21.52}}`
 	for i, n := range c.Nodes() {
 		counts := post(t, n, line)
-		if want := (api.Counts{Received: 1, Applied: b2i(i == 0), Duplicate: b2i(i > 0)}); counts.Applied != want.Applied || counts.Duplicate != want.Duplicate {
+		if want := (v1.Counts{Received: 1, Applied: b2i(i == 0), Duplicate: b2i(i > 0)}); counts.Applied != want.Applied || counts.Duplicate != want.Duplicate {
 			t.Errorf("publish %d on %s: %+v, want %+v", i, n.ID, counts, want)
 		}
 	}
@@ -99,7 +99,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-func post(t *testing.T, n *devcluster.Node, lines string) api.Counts {
+func post(t *testing.T, n *devcluster.Node, lines string) v1.Counts {
 	t.Helper()
 	cl := clientOf(t, n)
 	counts, err := cl.Publish(t.Context(), []byte(lines), "")
@@ -158,7 +158,7 @@ func testQuarantineIsListedReplayedCorrectedAndDropped(t *testing.T) {
 	}
 }
 
-func quarantined(t *testing.T, n *devcluster.Node) (out []api.Quarantined) {
+func quarantined(t *testing.T, n *devcluster.Node) (out []v1.Quarantined) {
 	t.Helper()
 	for q, err := range clientOf(t, n).Quarantine(t.Context(), client.ListQuery{}) {
 		if err != nil {
@@ -170,7 +170,7 @@ func quarantined(t *testing.T, n *devcluster.Node) (out []api.Quarantined) {
 }
 
 // balanced waits until each of three nodes leads a third of the shards.
-func balanced(t *testing.T, n *devcluster.Node) (st api.Status) {
+func balanced(t *testing.T, n *devcluster.Node) (st v1.Status) {
 	t.Helper()
 	testenv.Eventually(t, "each node leads a third of the shards", func() bool {
 		st, _ = status(t, n) // without an answer nobody leads
@@ -255,7 +255,7 @@ func testAnomalyIsListedAndPushed(t *testing.T) {
 		fmt.Fprintf(&lines, `{"device_id":"odd","timestamp":%q,"sensors":{"temperature":%.3f}}`+"\n", at.Add(time.Duration(i)*time.Minute).Format(time.RFC3339), v)
 	}
 	post(t, c.Nodes()[0], lines.String())
-	var found []api.Anomaly
+	var found []v1.Anomaly
 	for a, err := range clientOf(t, c.Nodes()[2]).Anomalies(ctx, client.ListQuery{Device: "odd"}) {
 		if err != nil {
 			t.Fatal(err)

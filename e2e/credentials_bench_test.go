@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
@@ -30,11 +30,11 @@ func fleetOf(b *testing.B, c *devcluster.Cluster, conf *tls.Config, devices int)
 	}
 	b.Cleanup(cl.Close)
 	shown := credentials.OfCertificate(conf.Certificates[0].Certificate[0])
-	var list []api.Registration
+	var list []v1.Registration
 	for i := range devices {
-		list = append(list, api.Registration{Device: fmt.Sprintf("lamp-%d", i), Fingerprint: shown.Digest.String()})
+		list = append(list, v1.Registration{Device: fmt.Sprintf("lamp-%d", i), Fingerprint: shown.Digest.String()})
 	}
-	for part := range slices.Chunk(list, api.RegistrationsMax) {
+	for part := range slices.Chunk(list, v1.RegistrationsMax) {
 		out, err := cl.Register(b.Context(), part)
 		if err != nil || out[0].Error != "" {
 			b.Fatal(out, err)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/device/credentials"
@@ -43,7 +43,7 @@ func testDevicesAreRegisteredOnAnyNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	wants(t, "password", succeeds(t, first, "device", "register", "lamp-1", "--password-file", secret, "--expires", "48h"), "lamp-1 has password-")
-	var made api.Registered
+	var made v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, first, "device", "register", "lamp-2", "--token", "--json")), &made); err != nil || made.Token == "" {
 		t.Fatalf("%+v, %v", made, err)
 	}
@@ -138,7 +138,7 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 	})
 	check("learned: without the certificate", false, 1, plain("lamp-1"))
 	check("learning: a client without credentials", true, 1, plain("app"))
-	var made api.Registered
+	var made v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "register", "lamp-2", "--token", "--json")), &made); err != nil {
 		t.Fatal(err)
 	}
@@ -366,7 +366,7 @@ func TestAFleetGetsItsCertificatesThoughTheImportIsKilled(t *testing.T) {
 	}
 	known := map[string]bool{}
 	for line := range strings.Lines(succeeds(t, n, "device", "credentials", "--limit", "0", "--json")) {
-		var d api.DeviceCredentials
+		var d v1.DeviceCredentials
 		if err := json.Unmarshal([]byte(line), &d); err != nil {
 			t.Fatal(err)
 		}

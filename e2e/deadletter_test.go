@@ -14,7 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -73,11 +73,11 @@ func TestRefusedRowsByCommand(t *testing.T) {
 }
 
 // deadLetters lists by command what was refused of a device.
-func deadLetters(t *testing.T, n *devcluster.Node, device string) []api.DeadLetter {
+func deadLetters(t *testing.T, n *devcluster.Node, device string) []v1.DeadLetter {
 	t.Helper()
-	var letters []api.DeadLetter
+	var letters []v1.DeadLetter
 	for _, line := range strings.Split(strings.TrimSpace(succeeds(t, n, "deadletter", "list", "--json", "--device", device)), "\n") {
-		var l api.DeadLetter
+		var l v1.DeadLetter
 		if err := json.Unmarshal([]byte(line), &l); err != nil {
 			t.Fatalf("%q: %v", line, err)
 		}
@@ -138,7 +138,7 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	}
 	awaitFlushed(t, c)
 
-	content := func(l *api.DeadLetter) (r refusedContent) {
+	content := func(l *v1.DeadLetter) (r refusedContent) {
 		t.Helper()
 		if err := json.Unmarshal(l.Content, &r); err != nil {
 			t.Fatal(err)
@@ -163,8 +163,8 @@ func TestDeadLettersHoldTheMessageThatWasPublished(t *testing.T) {
 	if len(ids) != 1 {
 		t.Errorf("the message has ids %v", ids)
 	}
-	for _, l := range []*api.DeadLetter{&of2[0], &of2[40], &of2[readings-21]} {
-		var whole api.DeadLetter
+	for _, l := range []*v1.DeadLetter{&of2[0], &of2[40], &of2[readings-21]} {
+		var whole v1.DeadLetter
 		if err := json.Unmarshal([]byte(succeeds(t, a, "deadletter", "show", strconv.FormatInt(l.ID, 10))), &whole); err != nil {
 			t.Fatal(err)
 		}

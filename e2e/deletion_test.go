@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
@@ -198,7 +198,7 @@ func awaitErased(t *testing.T, n *devcluster.Node, device string) {
 	t.Helper()
 	cl := clientOf(t, n)
 	testenv.Eventually(t, "no rows are left anywhere", func() bool {
-		var all []api.Deletion
+		var all []v1.Deletion
 		for d, err := range cl.Deletions(t.Context(), device) {
 			if err != nil {
 				return false

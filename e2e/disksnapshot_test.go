@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -56,7 +56,7 @@ func TestNodeThatMissedARollbackLosesItsSegments(t *testing.T) {
 	testenv.Eventually(t, "n0 votes again", func() bool {
 		st, err := status(t, n[0])
 		return err == nil && len(st.Shards[0].Replicas) == 3 &&
-			!slices.ContainsFunc(st.Shards[0].Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter })
+			!slices.ContainsFunc(st.Shards[0].Replicas, func(r v1.Replica) bool { return r.Role == v1.RoleNonvoter })
 	})
 	if segments(filepath.Join(n[0].Data, "damaged-"+old)) == 0 {
 		t.Error("the segments of the abandoned history are not set aside")

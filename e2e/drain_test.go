@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -60,7 +60,7 @@ func testDrainThatIsEndedLetsTheNodeServeAgain(t *testing.T) {
 }
 
 // leads counts the shards that a node leads.
-func leads(shards []api.Shard, node string) (n int) {
+func leads(shards []v1.Shard, node string) (n int) {
 	for i := range shards {
 		if string(shards[i].Leader) == node {
 			n++

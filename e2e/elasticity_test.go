@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -187,7 +187,7 @@ func TestElasticityDrill(t *testing.T) {
 		testenv.Eventually(t, "its process ends", func() bool { return !c.Nodes()[i].Running() })
 	}
 	shows(t, first, "rebalance")
-	placed(t, first, "three nodes are left", func(st *api.Status, _ map[string]int) bool { return len(st.Nodes) == 3 && len(st.Alarms) == 0 })
+	placed(t, first, "three nodes are left", func(st *v1.Status, _ map[string]int) bool { return len(st.Nodes) == 3 && len(st.Alarms) == 0 })
 	fmt.Printf("\nthe fullest node, beside that of the beginning:\n")
 	for _, row := range []struct {
 		nodes int

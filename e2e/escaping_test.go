@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 )
@@ -35,7 +35,7 @@ func testDeviceTextIsEscapedInOutputAndCSV(t *testing.T) {
 			t.Errorf("%s prints %q", command, out)
 		}
 	}
-	var d api.Device
+	var d v1.Device
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "show", "d1", "--json")), &d); err != nil || d.Attributes["model"] != hostile {
 		t.Errorf("JSON has %q, want %q: %v", d.Attributes["model"], hostile, err)
 	}

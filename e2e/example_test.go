@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -39,7 +39,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	python := pythonOfExamples(t)
 	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
 	cl := clientOf(t, n)
-	token, err := cl.CreateToken(t.Context(), api.TokenRequest{Name: "model", Role: auth.Operator, Expires: "1d"})
+	token, err := cl.CreateToken(t.Context(), v1.TokenRequest{Name: "model", Role: auth.Operator, Expires: "1d"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 		return kill
 	}
 	t.Cleanup(func() { b, _ := os.ReadFile(said); t.Logf("the model said:\n%s", b) })
-	finds := func(what string, want int, ok func(latest *api.Anomaly) bool) (found []api.Anomaly) {
+	finds := func(what string, want int, ok func(latest *v1.Anomaly) bool) (found []v1.Anomaly) {
 		t.Helper()
 		testenv.Eventually(t, what, func() bool {
 			found = listedAnomalies(t, cl, client.ListQuery{Source: "neighbours"})
@@ -103,7 +103,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	says("trained pump:7 on 400 messages")
 	send(50, false)
 	send(3, true)
-	a := finds("it finds the dry run", 1, func(*api.Anomaly) bool { return true })[0]
+	a := finds("it finds the dry run", 1, func(*v1.Anomaly) bool { return true })[0]
 	if !a.Opened.Time().Equal(timeOf(450)) || a.Closed != nil || a.Severity < 50 || a.Sensor != "flow" || a.Value > 25 || a.Expected < 90 {
 		t.Errorf("got %+v, want a flow of 20 in place of 100 from message 450 on", a)
 	}
@@ -111,10 +111,10 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	kill()
 	send(10, false)
 	run()
-	finds("the next run ends it", 1, func(a *api.Anomaly) bool { return a.Closed != nil })
+	finds("the next run ends it", 1, func(a *v1.Anomaly) bool { return a.Closed != nil })
 
 	send(2, true)
-	a = finds("it finds another", 2, func(*api.Anomaly) bool { return true })[0]
+	a = finds("it finds another", 2, func(*v1.Anomaly) bool { return true })[0]
 	if out, err := exec.Command(binary, "anomalies", "normal", a.ID, "--api", n.URL(), "--api-ca", n.CA, "--token-file", filepath.Join(n.Data, "admin.token")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -122,5 +122,5 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	says("normal pump:7")
 	send(20, true)
 	publish(fmt.Sprintf(`{"device_id":"pump:7","timestamp":%d,"sensors":{"volts":230}}`, timeOf(sent).Unix()))
-	finds("it has learned what is normal, and finds the rest", 3, func(a *api.Anomaly) bool { return a.Sensor == "volts" })
+	finds("it has learned what is normal, and finds the rest", 3, func(a *v1.Anomaly) bool { return a.Sensor == "volts" })
 }

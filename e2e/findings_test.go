@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -19,7 +19,7 @@ import (
 )
 
 // listedAnomalies waits for a cluster that answers.
-func listedAnomalies(t *testing.T, cl *client.Client, q client.ListQuery) (list []api.Anomaly) {
+func listedAnomalies(t *testing.T, cl *client.Client, q client.ListQuery) (list []v1.Anomaly) {
 	t.Helper()
 	testenv.Eventually(t, "anomalies are listed", func() bool {
 		list = nil
@@ -34,13 +34,13 @@ func listedAnomalies(t *testing.T, cl *client.Client, q client.ListQuery) (list 
 	return list
 }
 
-func findingOf(device string, minute int, severity float64) api.Finding {
-	opened := api.Time(time.Date(2026, 1, 1, 0, minute, 0, 0, time.UTC).UnixMicro())
-	return api.Finding{Source: "my-watch", DeviceID: device, Opened: &opened, Severity: &severity}
+func findingOf(device string, minute int, severity float64) v1.Finding {
+	opened := v1.Time(time.Date(2026, 1, 1, 0, minute, 0, 0, time.UTC).UnixMicro())
+	return v1.Finding{Source: "my-watch", DeviceID: device, Opened: &opened, Severity: &severity}
 }
 
 // postFindings does what a program does: it sends them until there is an answer.
-func postFindings(t *testing.T, cl *client.Client, findings ...api.Finding) (results []api.FindingResult) {
+func postFindings(t *testing.T, cl *client.Client, findings ...v1.Finding) (results []v1.FindingResult) {
 	t.Helper()
 	testenv.Eventually(t, "findings are answered", func() error {
 		var err error
@@ -83,7 +83,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	first.Sensor, first.Cause, first.Value = "celsius", "<b>odd</b>", &value
 	got := postFindings(t, cl, first, findingOf("serviced", 1, 60), findingOf("nobody", 1, 60))
 	id := got[0].ID
-	if got[1].Outcome != api.FindingSuppressed || got[2].Outcome != api.FindingRefused || !strings.Contains(got[2].Reason, "never sent") {
+	if got[1].Outcome != v1.FindingSuppressed || got[2].Outcome != v1.FindingRefused || !strings.Contains(got[2].Reason, "never sent") {
 		t.Errorf("outcomes %+v", got)
 	}
 	testenv.Eventually(t, "stream, subscriber and webhook have it", func() bool {
@@ -110,13 +110,13 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 		t.Fatal(err)
 	}
 	hook.setDown(false)
-	if got = postFindings(t, cl, first, second); got[0].ID != id || got[0].Outcome != api.FindingRepeated || got[1].Outcome != api.FindingRepeated {
+	if got = postFindings(t, cl, first, second); got[0].ID != id || got[0].Outcome != v1.FindingRepeated || got[1].Outcome != v1.FindingRepeated {
 		t.Errorf("repeats: %+v", got)
 	}
 	*first.Severity = 90
 	postFindings(t, cl, first)
 	wants(t, "normal", succeeds(t, via, "anomalies", "normal", id), "marked as normal")
-	if got = postFindings(t, cl, first); got[0].Outcome != api.FindingNormal {
+	if got = postFindings(t, cl, first); got[0].Outcome != v1.FindingNormal {
 		t.Errorf("after the operator's word: %+v", got)
 	}
 	var kinds []string

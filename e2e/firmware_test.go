@@ -22,11 +22,11 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -131,7 +131,7 @@ func fetchFirmware(t *testing.T, url string, header ...string) (int, []byte) {
 	return res.StatusCode, body
 }
 
-func (u *updating) artefact(t *testing.T, model, version string) api.FirmwareArtefact {
+func (u *updating) artefact(t *testing.T, model, version string) v1.FirmwareArtefact {
 	t.Helper()
 	a, err := clientOf(t, u.first).Firmware(t.Context(), model, version)
 	if err != nil {
@@ -181,7 +181,7 @@ func (u *updating) downloads(t *testing.T) {
 }
 
 // streams asks for the most that one request may; the devices of the rollouts download whole files, in CBOR too.
-func (u *updating) streams(t *testing.T, a *api.FirmwareArtefact, content []byte) {
+func (u *updating) streams(t *testing.T, a *v1.FirmwareArtefact, content []byte) {
 	nc, in, _ := hello(t, u.Nodes()[1].MQTT, "gate-1", false)
 	base := "$aws/things/gate-1/streams/" + a.Stream
 	subscribeTo(t, nc, in, base+"/data/json", 0)
@@ -230,7 +230,7 @@ func (u *updating) fleet(t *testing.T, model string, devices int, second otaflee
 }
 
 // reaches waits until a rollout is in a state, and fails if it ends in another one.
-func reaches(t *testing.T, n *devcluster.Node, id, state string) (r rollout.Rollout) {
+func reaches(t *testing.T, n *devcluster.Node, id, state string) (r rolloutspec.Rollout) {
 	t.Helper()
 	cl := clientOf(t, n)
 	defer func() {
@@ -240,7 +240,7 @@ func reaches(t *testing.T, n *devcluster.Node, id, state string) (r rollout.Roll
 	}()
 	testenv.Eventually(t, "rollout "+id+" is "+state, func() bool {
 		r, _ = cl.Rollout(t.Context(), id)
-		if r.State != state && slices.Contains([]string{rollout.Completed, rollout.RolledBack, rollout.Canceled}, r.State) {
+		if r.State != state && slices.Contains([]string{rolloutspec.Completed, rolloutspec.RolledBack, rolloutspec.Canceled}, r.State) {
 			t.Fatalf("it is %s, not %s", r.State, state)
 		}
 		return r.State == state
@@ -271,7 +271,7 @@ func (u *updating) bad(model string, does otafleet.Behaviour, reason, suspect st
 	return func(t *testing.T) {
 		f := u.fleet(t, model, 16, does)
 		succeeds(t, u.first, append([]string{"firmware", "rollout", "start", model, "2", "--stages", "4,all", "--watch", "20s"}, flags...)...)
-		r := reaches(t, u.Nodes()[1], model+"-2", rollout.RolledBack)
+		r := reaches(t, u.Nodes()[1], model+"-2", rolloutspec.RolledBack)
 		out := succeeds(t, u.first, "firmware", "rollout", "show", r.ID)
 		t.Log("\n" + out)
 		wants(t, "rollout", out, reason, suspect, "stage     1 of 2", "of which 0 report the version")
@@ -302,17 +302,17 @@ func (u *updating) operator(t *testing.T) {
 	wants(t, "start", do("start", "pump", "2", "--stages", "1,3", "--watch", "1s", "--silence", "1m", "--manual"), `cannot roll back 6 devices that ran "1"`)
 	fails(t, u.first, "is in progress", "firmware", "rollout", "start", "pump", "2")
 	fails(t, u.first, "needed by rollout pump-2", "firmware", "delete", "pump", "2")
-	reaches(t, u.first, "pump-2", rollout.Held)
+	reaches(t, u.first, "pump-2", rolloutspec.Held)
 	wants(t, "pause", do("pause", "pump-2"), "paused")
 	do("advance", "pump-2")
 	installs(t, f, map[string]int{"[2]": 1})
 	do("resume", "pump-2")
-	testenv.Eventually(t, "the second stage has passed", func() bool { return reaches(t, u.first, "pump-2", rollout.Held).Census.Proven == 3 })
+	testenv.Eventually(t, "the second stage has passed", func() bool { return reaches(t, u.first, "pump-2", rolloutspec.Held).Census.Proven == 3 })
 	wants(t, "cancel", do("cancel", "pump-2"), "canceled by an operator")
 	wants(t, "rollback", do("rollback", "pump-2"), "halted", `cannot roll back 3 devices that ran "1"`)
 	u.upload(t, "pump", "1", otafleet.Good, 20_000)
 	do("rollback", "pump-2")
-	reaches(t, u.first, "pump-2", rollout.RolledBack)
+	reaches(t, u.first, "pump-2", rolloutspec.RolledBack)
 	installs(t, f, map[string]int{"[2 1]": 3})
 	wants(t, "list", do("list"), "rolled_back")
 	do("delete", "pump-2")
@@ -322,7 +322,7 @@ func (u *updating) operator(t *testing.T) {
 // killed lets the node that decides die while the canaries install a bad firmware, and lose its copies.
 func (u *updating) killed(t *testing.T) {
 	f := u.fleet(t, "fan", 16, otafleet.Hot)
-	var r rollout.Rollout
+	var r rolloutspec.Rollout
 	if err := json.Unmarshal([]byte(succeeds(t, u.first, "firmware", "rollout", "start", "fan", "2", "--stages", "4,all", "--watch", "20s", "--silence", "5m", "--json")), &r); err != nil {
 		t.Fatal(err)
 	}
@@ -332,7 +332,7 @@ func (u *updating) killed(t *testing.T) {
 		t.Fatal(err)
 	}
 	os.RemoveAll(filepath.Join(victim.Data, "firmware"))
-	r = reaches(t, other, r.ID, rollout.RolledBack)
+	r = reaches(t, other, r.ID, rolloutspec.RolledBack)
 	got, _ := f.Installed()
 	if installs(t, f, map[string]int{"[2 1]": got["[2 1]"]}); r.Stage != 0 || got["[2 1]"] < 2 || got["[2 1]"] > 4 {
 		t.Errorf("at stage %d, of 4 canaries %v", r.Stage, got)

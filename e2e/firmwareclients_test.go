@@ -22,7 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware/hawkbit"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -144,7 +144,7 @@ func (u *updating) zephyr(t *testing.T) {
 	if asked, _ := c.poll(); !asked {
 		t.Fatal("the next poll does not request the version")
 	}
-	reaches(t, u.first, "nrf-2", rollout.Completed)
+	reaches(t, u.first, "nrf-2", rolloutspec.Completed)
 }
 
 // rauc reports success before its restart, and sends attributes only on request.
@@ -173,7 +173,7 @@ func (u *updating) rauc(t *testing.T) {
 			t.Error("the confirmed version is requested again")
 		}
 	}
-	reaches(t, u.first, "panel-2", rollout.Completed)
+	reaches(t, u.first, "panel-2", rolloutspec.Completed)
 }
 
 // requester logs in, and returns a function that publishes a request and gives the payload of the answer.

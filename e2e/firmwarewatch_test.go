@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/bench/otafleet"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -25,7 +25,7 @@ func testCanariesWithAnEarlierAlertStopABadFirmware(t *testing.T) {
 	testenv.Eventually(t, "the alerts of the reboots close", func() bool { return !strings.Contains(o.run(0, "", "anomalies --open"), "oven-") })
 
 	o.run(0, "", "firmware rollout start oven 3 --stages 4,all --watch 1s --silence 5m")
-	reaches(t, u.first, "oven-3", rollout.RolledBack)
+	reaches(t, u.first, "oven-3", rolloutspec.RolledBack)
 	if got, _ := f.Installed(); got["[2]"] < devices-canaries {
 		t.Errorf("devices have installed %v, want version 3 on at most %d", got, canaries)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -155,7 +155,7 @@ func fleetGroups(m managed) {
 	m.says("2 devices would be added to north", "group", "add", "north", "--where", `id like "lamp-*"`)
 	m.says("added to north: 1 device", "group", "add", "north", "--where", `id = "lamp-2"`, "--confirm")
 	m.says("0 devices, 1 unchanged", "group", "add", "north", "lamp-2")
-	if _, err := m.api.AddToGroup(m.Context(), "a,b", "lamp-1"); !errors.Is(err, api.ErrInvalid) {
+	if _, err := m.api.AddToGroup(m.Context(), "a,b", "lamp-1"); !errors.Is(err, v1.ErrInvalid) {
 		m.Errorf("a name with a comma is answered with %v", err)
 	}
 	m.says("!1 device not found: nobody", "group", "remove", "north", "nobody")
@@ -205,7 +205,7 @@ func fleetStates(m managed) {
 	m.says("!1 device not found: nobody", "device", "retire", "lamp-3", "nobody")
 	m.selects(`state in ("suspended", "retired")`, "lamp-1 lamp-3")
 	m.says("!state must be one of", "device", "list", "--where", `state = "gone"`)
-	if _, err := m.api.SetState(m.Context(), api.StateRequest{State: "made"}, "lamp-1"); !errors.Is(err, api.ErrInvalid) {
+	if _, err := m.api.SetState(m.Context(), v1.StateRequest{State: "made"}, "lamp-1"); !errors.Is(err, v1.ErrInvalid) {
 		m.Errorf("made is set with %v", err)
 	}
 	m.says("back in service: 1 device", "device", "activate", "lamp-1")

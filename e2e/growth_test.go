@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -41,8 +41,8 @@ func testClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 	fleet, stop := publish(t, c)
 	second := c.Nodes()[1]
 	began := time.Now()
-	placed(t, second, "every shard has three copies in three zones", func(st *api.Status, _ map[string]int) bool {
-		short := slices.ContainsFunc(st.Shards, func(s api.Shard) bool { return len(s.Replicas) != 3 })
+	placed(t, second, "every shard has three copies in three zones", func(st *v1.Status, _ map[string]int) bool {
+		short := slices.ContainsFunc(st.Shards, func(s v1.Shard) bool { return len(s.Replicas) != 3 })
 		return !short && st.ZoneSafe && len(st.Moves) == 0 && len(st.Alarms) == 0
 	})
 	t.Logf("the shards went from one copy to three under load in %v", time.Since(began))
@@ -53,7 +53,7 @@ func testClusterOfOneNodeGetsThreeCopiesAsOthersJoin(t *testing.T) {
 	if err := os.RemoveAll(first.Data); err != nil {
 		t.Fatal(err)
 	}
-	placed(t, second, "every shard has a leader without the first node", func(st *api.Status, _ map[string]int) bool {
+	placed(t, second, "every shard has a leader without the first node", func(st *v1.Status, _ map[string]int) bool {
 		return leads(st.Shards, first.ID) == 0
 	})
 	stop()
@@ -111,7 +111,7 @@ func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 	if err := c.Nodes()[1].Start(); err != nil {
 		t.Fatal(err)
 	}
-	placed(t, last, "the shards go on with two nodes, and nothing was evicted or drained", func(st *api.Status, _ map[string]int) bool {
-		return len(st.Nodes) == 3 && st.Replicas == 3 && !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return n.State == api.NodeDraining })
+	placed(t, last, "the shards go on with two nodes, and nothing was evicted or drained", func(st *v1.Status, _ map[string]int) bool {
+		return len(st.Nodes) == 3 && st.Replicas == 3 && !slices.ContainsFunc(st.Nodes, func(n v1.Node) bool { return n.State == v1.NodeDraining })
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -28,7 +28,7 @@ func TestJobs(t *testing.T) {
 	aws.IssueAs("thing", func(x *x509.Certificate) { x.Subject.CommonName = "AWS IoT Certificate" })
 	f.sluice(t, "device", "register", "lamp", "--certificate", aws.Path("thing.pem"))
 	for _, id := range []string{"pump-1", "pump-2", "pump-3", "gateway"} {
-		var made api.Registered
+		var made v1.Registered
 		if err := json.Unmarshal([]byte(f.sluice(t, "device", "register", id, "--token", "--json")), &made); err != nil {
 			t.Fatal(err)
 		}

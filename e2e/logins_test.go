@@ -24,7 +24,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -108,7 +108,7 @@ func TestDevicesComeFromTheFactory(t *testing.T) {
 	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "has no {serialnumber}", "the client id belongs to a registered device")
 	wants(t, "registered", succeeds(t, n, "device", "credentials", "lamp-7"), "certificate", "authority factory")
 
-	var d api.DeviceCredentials
+	var d v1.DeviceCredentials
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "credentials", "lamp-7", "--json")), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +263,7 @@ func TestWhoeverGuessesKeepsNobodyOut(t *testing.T) {
 	ca := tlstest.New(t)
 	c, ports := secured(t, ca)
 	n := c.Nodes()[0]
-	var made api.Registered
+	var made v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "register", "gateway", "--token", "--json")), &made); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -45,7 +45,7 @@ func TestMemoryBudgetProtectsTheKnownFleet(t *testing.T) {
 	succeeds(t, d.large, "device", "delete", "--where", `attributes.firmware = "broken"`, "--confirm")
 	testenv.Eventually(t, "the end of the refusals", func() bool { return !strings.Contains(d.alarms(), "refus") })
 	wants(t, "alarms", d.alarms(), "1 valid messages were quarantined")
-	var held api.Quarantined
+	var held v1.Quarantined
 	if err := json.Unmarshal([]byte(succeeds(t, d.large, "quarantine", "list", "--json")), &held); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func (d *memoryDrill) request(method, path, body string) (int, string) {
 	return res.StatusCode, string(text)
 }
 
-func (d *memoryDrill) status() (status api.Status) {
+func (d *memoryDrill) status() (status v1.Status) {
 	_, text := d.request("GET", "/api/v1/status", "")
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		d.t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 )
@@ -27,13 +27,13 @@ func TestFourthNodeGetsItsShareAndGivesItBack(t *testing.T) {
 	}
 	first := c.Nodes()[0]
 	// 24 shards with three replicas on four nodes: 18 each, within the bound of 1.05.
-	placed(t, first, "the new node has its share", func(st *api.Status, holds map[string]int) bool {
+	placed(t, first, "the new node has its share", func(st *v1.Status, holds map[string]int) bool {
 		return holds[n3.ID] >= 17 && holds[n3.ID] <= 19 && len(st.Moves) == 0 && st.ZoneSafe
 	})
 	t.Logf("a quarter of the replicas moved under load in %v", time.Since(began))
 	began = time.Now()
 	succeeds(t, first, "drain", n3.ID)
-	placed(t, first, "the drained node is empty", func(st *api.Status, holds map[string]int) bool {
+	placed(t, first, "the drained node is empty", func(st *v1.Status, holds map[string]int) bool {
 		return holds[n3.ID] == 0 && len(st.Moves) == 0
 	})
 	t.Logf("and back in %v, ten seconds of grace among them", time.Since(began))
@@ -42,7 +42,7 @@ func TestFourthNodeGetsItsShareAndGivesItBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	succeeds(t, first, "nodes", "evict", n3.ID)
-	placed(t, first, "the cluster has forgotten it", func(st *api.Status, _ map[string]int) bool {
+	placed(t, first, "the cluster has forgotten it", func(st *v1.Status, _ map[string]int) bool {
 		return len(st.Nodes) == 3 && len(st.Alarms) == 0
 	})
 	stop()
@@ -60,7 +60,7 @@ func TestFourthNodeGetsItsShareAndGivesItBack(t *testing.T) {
 const movesMax = 3 * time.Minute
 
 // placed waits until the table, all voters and all leaders are as they should be.
-func placed(t *testing.T, n *devcluster.Node, what string, ok func(st *api.Status, holds map[string]int) bool) {
+func placed(t *testing.T, n *devcluster.Node, what string, ok func(st *v1.Status, holds map[string]int) bool) {
 	t.Helper()
 	last := ""
 	for end := time.Now().Add(movesMax); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
@@ -74,7 +74,7 @@ func placed(t *testing.T, n *devcluster.Node, what string, ok func(st *api.Statu
 			for _, r := range sh.Replicas {
 				holds[string(r.Node)]++
 			}
-			if sh.Leader == "" || slices.ContainsFunc(sh.Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter }) {
+			if sh.Leader == "" || slices.ContainsFunc(sh.Replicas, func(r v1.Replica) bool { return r.Role == v1.RoleNonvoter }) {
 				waiting++
 			}
 		}

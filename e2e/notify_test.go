@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -251,7 +250,7 @@ func (n *notifying) failOver() {
 func (n *notifying) storm() {
 	n.run("notify set mail ops --from sluice@example.com --to ops@example.com --interval 3s --username sluice", "--smtp", n.smtp.Addr, "--receiver-ca", fileWith(n.T, n.smtp.CA))
 	n.run("notify set alertmanager am")
-	findings := make([]api.Finding, 1000)
+	findings := make([]v1.Finding, 1000)
 	for i := range findings {
 		findings[i] = findingOf([]string{"lab", "freezer"}[i%2], 10+i, 60)
 		findings[i].Cause = "storm"

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -52,7 +51,7 @@ func testDailyBudgetSurvivesAFailover(t *testing.T) {
 		n.run("notify set webhook ops --interval 0s --anomaly-budget 4 --summary-at", at, "--to", n.hook.URL)
 	}
 	raise := func(severities ...float64) {
-		var findings []api.Finding
+		var findings []v1.Finding
 		for _, severity := range severities {
 			findings = append(findings, findingOf("pump", int(severity), severity))
 		}

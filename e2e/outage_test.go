@@ -11,11 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
@@ -39,7 +39,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	defer cancel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	acked, seq := 0, 0
-	send := func() api.Counts {
+	send := func() v1.Counts {
 		var b bytes.Buffer
 		for range 400 { // text that does not compress: a log is filled soon
 			seq++
@@ -68,7 +68,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 	for counts := send(); counts.Refused == 0; counts = send() {
 		if counts.Applied > 0 {
 			b := measured(ctx, t, cl, waiting)
-			alarmed, waiting = alarmed || b.Level == backlog.Alarm, b.Waiting
+			alarmed, waiting = alarmed || b.Level == fill.Alarm, b.Waiting
 		}
 	}
 	if !alarmed {
@@ -90,7 +90,7 @@ func TestOutageFillsTheLogAndLosesNothing(t *testing.T) {
 // measured is what the first node says of its log once more than some bytes wait there, or it
 // refuses what is new. It looks at it every second, and without this the log could fill up
 // between two looks.
-func measured(ctx context.Context, t *testing.T, cl *client.Client, waiting int64) backlog.State {
+func measured(ctx context.Context, t *testing.T, cl *client.Client, waiting int64) fill.State {
 	t.Helper()
 	var last any
 	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
@@ -100,25 +100,25 @@ func measured(ctx context.Context, t *testing.T, cl *client.Client, waiting int6
 			continue
 		}
 		b := st.Nodes[0].Backlog
-		if b != nil && (b.Waiting > waiting || b.Level == backlog.Refuse) {
+		if b != nil && (b.Waiting > waiting || b.Level == fill.Refuse) {
 			return *b
 		}
 		last = b
 	}
 	t.Fatalf("no more than %d bytes wait, and intake is not refused: %+v", waiting, last)
-	return backlog.State{}
+	return fill.State{}
 }
 
 // resumes waits until no node refuses any more, without any traffic, and publishes.
-func resumes(t *testing.T, c *devcluster.Cluster, cl *client.Client, send func() api.Counts) {
+func resumes(t *testing.T, c *devcluster.Cluster, cl *client.Client, send func() v1.Counts) {
 	t.Helper()
-	var st api.Status
+	var st v1.Status
 	var err error
 	for end := time.Now().Add(flushedMax); ; time.Sleep(200 * time.Millisecond) {
 		refusing := 0
 		if st, err = cl.Status(t.Context()); err == nil {
 			for i := range st.Nodes {
-				if b := st.Nodes[i].Backlog; b == nil || b.Level == backlog.Refuse {
+				if b := st.Nodes[i].Backlog; b == nil || b.Level == fill.Refuse {
 					refusing++
 				}
 			}

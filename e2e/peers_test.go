@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/alerts/webhook"
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -80,12 +80,12 @@ func comparePeers(t *testing.T, store string) {
 func testPeers(t *testing.T, c *devcluster.Cluster, hook *receiver) {
 	via, now := c.Nodes()[0], time.Now()
 	cl := clientOf(t, via)
-	awaitOpen := func(want ...string) (list []api.Anomaly) {
+	awaitOpen := func(want ...string) (list []v1.Anomaly) {
 		t.Helper()
 		var got []string
 		defer func() { t.Logf("open: %q", got) }()
 		testenv.Eventually(t, fmt.Sprintf("the open alerts are %q", want), func() bool {
-			list = slices.DeleteFunc(listedAnomalies(t, cl, client.ListQuery{}), func(a api.Anomaly) bool {
+			list = slices.DeleteFunc(listedAnomalies(t, cl, client.ListQuery{}), func(a v1.Anomaly) bool {
 				return a.Closed != nil || a.Cause == "missing data" || a.DeviceID == "room0" && a.Source == ""
 			})
 			got = nil

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -34,7 +34,7 @@ func testProbesMeanDifferentThings(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testenv.Eventually(t, "a node without a quorum is no place for clients", func() bool { return errors.Is(cl.Serving(t.Context()), api.ErrUnavailable) })
+	testenv.Eventually(t, "a node without a quorum is no place for clients", func() bool { return errors.Is(cl.Serving(t.Context()), v1.ErrUnavailable) })
 	succeeds(t, n, "probe", "started")
 
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
@@ -24,7 +24,7 @@ func BenchmarkCertificatesIssued(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer cl.Close()
-	if _, err := cl.CreateAuthority(b.Context(), api.AuthorityRequest{}); err != nil {
+	if _, err := cl.CreateAuthority(b.Context(), v1.AuthorityRequest{}); err != nil {
 		b.Fatal(err)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -43,9 +43,9 @@ func BenchmarkCertificatesIssued(b *testing.B) {
 	for range clients {
 		running.Go(func() {
 			for first := next.Add(batch) - batch; first < int64(b.N); first = next.Add(batch) - batch {
-				list := make([]api.Registration, min(batch, int64(b.N)-first))
+				list := make([]v1.Registration, min(batch, int64(b.N)-first))
 				for i := range list {
-					list[i] = api.Registration{Device: fmt.Sprintf("lamp-%d", first+int64(i)), Request: request}
+					list[i] = v1.Registration{Device: fmt.Sprintf("lamp-%d", first+int64(i)), Request: request}
 				}
 				out, err := cl.Register(b.Context(), list)
 				if err != nil || out[0].Issued == "" {

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
@@ -222,15 +222,15 @@ func TestADeviceBuiltForAWSComesInUnchanged(t *testing.T) {
 	}
 	n = c.Nodes()[1]
 	wants(t, "what is refused", out.String(), "400 InvalidRequest: ThingName: the parameter SerialNumber is missing", "403 AccessDenied: claim fleet is for template lamps")
-	var fleet api.Claim
+	var fleet v1.Claim
 	if err := json.Unmarshal([]byte(succeeds(t, n, "claim", "list", "--json")), &fleet); err != nil || fleet.Brought != 3 {
 		t.Errorf("the claim has brought in %d devices, want 3; %v", fleet.Brought, err)
 	}
-	var once api.DeviceCredentials
+	var once v1.DeviceCredentials
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "credentials", "lamp-3", "--json")), &once); err != nil || len(once.Credentials) != 1 {
 		t.Errorf("a device that was cut off has the credentials %+v, %v", once, err)
 	}
-	var lamp api.DeviceCredentials
+	var lamp v1.DeviceCredentials
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "credentials", "lamp-1", "--json")), &lamp); err != nil || len(lamp.Credentials) != 2 {
 		t.Fatalf("%+v, %v", lamp, err)
 	}

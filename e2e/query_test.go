@@ -11,8 +11,8 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -71,17 +71,17 @@ func testTokenOfAPubackIsGoodOnEveryNode(t *testing.T) {
 			t.Fatalf("the PUBACK carries no token: %+v", r.Properties)
 		}
 		for _, n := range c.Nodes() {
-			latest := ask[api.ReadingList](t, n, "/api/v1/devices/gauge/readings?order=desc&limit=1&after_write="+token).Readings
+			latest := ask[v1.ReadingList](t, n, "/api/v1/devices/gauge/readings?order=desc&limit=1&after_write="+token).Readings
 			if len(latest) != 1 || float64(latest[0].Value) != float64(i) {
 				t.Fatalf("reading %d is not in the answer of %s: %+v", i, n.ID, latest)
 			}
 		}
 	}
-	hours := ask[api.BucketList](t, c.Nodes()[2], "/api/v1/devices/gauge/readings?step=1h&agg=count,max").Buckets
+	hours := ask[v1.BucketList](t, c.Nodes()[2], "/api/v1/devices/gauge/readings?step=1h&agg=count,max").Buckets
 	if len(hours) != 1 || *hours[0].Count != 30 || float64(*hours[0].Max) != 29 {
 		t.Errorf("the hour is %+v", hours)
 	}
-	list := ask[api.DeviceList](t, c.Nodes()[1], "/api/v1/devices?where=id%20like%20%22ga*%22%20and%20last_seen%20%3E%20-1h")
+	list := ask[v1.DeviceList](t, c.Nodes()[1], "/api/v1/devices?where=id%20like%20%22ga*%22%20and%20last_seen%20%3E%20-1h")
 	if len(list.Devices) != 1 || list.Devices[0].ID != "gauge" {
 		t.Errorf("selected are %+v", list.Devices)
 	}

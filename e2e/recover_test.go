@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
@@ -293,8 +293,8 @@ func threeVote(t *testing.T, n *devcluster.Node) {
 	t.Helper()
 	testenv.Eventually(t, "every shard has three copies, as "+n.ID+" sees it", func() bool {
 		st, err := status(t, n)
-		return err == nil && !slices.ContainsFunc(st.Shards, func(sh api.Shard) bool {
-			return sh.Leader == "" || len(sh.Replicas) != 3 || slices.ContainsFunc(sh.Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter })
+		return err == nil && !slices.ContainsFunc(st.Shards, func(sh v1.Shard) bool {
+			return sh.Leader == "" || len(sh.Replicas) != 3 || slices.ContainsFunc(sh.Replicas, func(r v1.Replica) bool { return r.Role == v1.RoleNonvoter })
 		})
 	})
 }
@@ -496,7 +496,7 @@ func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {
 			}
 			// An attempt that timed out may have committed. Later ones then fail with "not found".
 			st, err := status(t, survivors[0])
-			return err == nil && !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return string(x.ID) == n.ID })
+			return err == nil && !slices.ContainsFunc(st.Nodes, func(x v1.Node) bool { return string(x.ID) == n.ID })
 		})
 	}
 	for _, n := range survivors {

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -77,9 +77,9 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 	if retained := succeeds(t, n, "retained", "list"); strings.Contains(retained, "dt/d3/state") {
 		t.Errorf("a refused publish is retained:\n%s", retained)
 	}
-	var list []api.Quarantined
+	var list []v1.Quarantined
 	for line := range strings.Lines(succeeds(t, n, "quarantine", "list", "--json")) {
-		var m api.Quarantined
+		var m v1.Quarantined
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			t.Fatal(err)
 		}

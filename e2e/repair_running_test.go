@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -43,8 +43,8 @@ type bulk struct {
 
 const bulkDevices = 12
 
-// fill posts until a node has sealed segments, and returns what was acknowledged.
-func fill(t *testing.T, c *devcluster.Cluster, victim *devcluster.Node) (sent bulk) {
+// fillReplica posts until a node has sealed segments, and returns what was acknowledged.
+func fillReplica(t *testing.T, c *devcluster.Cluster, victim *devcluster.Node) (sent bulk) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(1, 2))
 	sent.sensors = 40
@@ -106,7 +106,7 @@ func TestLogThatRotsWhileTheNodeRunsIsFoundAndRebuilt(t *testing.T) {
 	c := testcluster.Start(t, scrubbed)
 	fleet, stop := publish(t, c)
 	victim, other := c.Nodes()[2], c.Nodes()[0]
-	sent := fill(t, c, victim)
+	sent := fillReplica(t, c, victim)
 	old := peerOf(t, victim)
 	damageLog(t, victim) // its first segment: sealed, and nothing has been compacted away yet
 	testenv.Eventually(t, "the node goes on as another incarnation", func() bool { return peerOf(t, victim) != old })
@@ -281,15 +281,15 @@ func TestRottenSnapshotOfOneInFiveRenewsThatReplicaAlone(t *testing.T) {
 			return false
 		}
 		for _, s := range st.Shards {
-			i := slices.IndexFunc(s.Replicas, func(r api.Replica) bool { return string(r.Node) == victim.ID })
+			i := slices.IndexFunc(s.Replicas, func(r v1.Replica) bool { return string(r.Node) == victim.ID })
 			if i < 0 || s.Replicas[i].Incarnation == 0 {
 				continue // it has not answered
 			}
 			id, r := uint32(s.ID), s.Replicas[i]
-			if votes[id] && r.Role == api.RoleNonvoter {
+			if votes[id] && r.Role == v1.RoleNonvoter {
 				t.Errorf("shard %d: %+v has voted and does not any more", id, r)
 			}
-			votes[id] = votes[id] || r.Role != api.RoleNonvoter
+			votes[id] = votes[id] || r.Role != v1.RoleNonvoter
 			if id != rotten && r.Incarnation != 1 || id == rotten && votes[id] && r.Incarnation < 2 {
 				t.Errorf("shard %d: %+v votes", id, r)
 			}
@@ -373,7 +373,7 @@ func TestDamagedReplicasGiveNoVoteUntilNobodyElseIsThere(t *testing.T) {
 	testenv.Eventually(t, "votes are withheld", func() bool { return withheld() > 0 })
 	testenv.Eventually(t, "every shard has a leader all the same", func() bool {
 		st, err := status(t, pair...)
-		return err == nil && !slices.ContainsFunc(st.Shards, func(s api.Shard) bool { return s.Leader == "" })
+		return err == nil && !slices.ContainsFunc(st.Shards, func(s v1.Shard) bool { return s.Leader == "" })
 	})
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
@@ -429,8 +429,8 @@ func reported(t *testing.T, kind, what string, victim, other *devcluster.Node) {
 			if err != nil {
 				return false
 			}
-			i := slices.IndexFunc(st.Nodes, func(x api.Node) bool { return string(x.ID) == victim.ID })
-			return i >= 0 && slices.ContainsFunc(st.Nodes[i].Damages, func(d api.Damage) bool { return d.Kind == kind && strings.Contains(d.What, what) })
+			i := slices.IndexFunc(st.Nodes, func(x v1.Node) bool { return string(x.ID) == victim.ID })
+			return i >= 0 && slices.ContainsFunc(st.Nodes[i].Damages, func(d v1.Damage) bool { return d.Kind == kind && strings.Contains(d.What, what) })
 		})
 	}
 	eventuallyPrints(t, other, "status", "damage "+victim.ID)

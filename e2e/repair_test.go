@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -195,7 +195,7 @@ func allVote(t *testing.T, n *devcluster.Node, replicas int) {
 		for _, sh := range st.Shards {
 			ok := sh.Leader != "" && len(sh.Replicas) == replicas
 			for _, r := range sh.Replicas {
-				ok = ok && (r.Role == api.RoleLeader || r.Role == api.RoleVoter)
+				ok = ok && (r.Role == v1.RoleLeader || r.Role == v1.RoleVoter)
 			}
 			if !ok {
 				waiting++
@@ -209,7 +209,7 @@ func allVote(t *testing.T, n *devcluster.Node, replicas int) {
 }
 
 // status asks the first of the nodes that answers for a cluster.
-func status(t *testing.T, nodes ...*devcluster.Node) (st api.Status, err error) {
+func status(t *testing.T, nodes ...*devcluster.Node) (st v1.Status, err error) {
 	t.Helper()
 	for _, n := range nodes {
 		cl, cerr := n.Client()

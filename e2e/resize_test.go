@@ -13,15 +13,15 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	jobspec "github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -122,10 +122,10 @@ const (
 
 func newWorks(t *testing.T, c *devcluster.Cluster) *works {
 	p := &works{T: t, c: c, via: c.Nodes()[0], tokens: map[string]string{}}
-	var list []api.Registration
+	var list []v1.Registration
 	for i := range worksDevices {
 		p.ids = append(p.ids, fmt.Sprintf("valve-%d", i))
-		list = append(list, api.Registration{Device: p.ids[i], Token: true})
+		list = append(list, v1.Registration{Device: p.ids[i], Token: true})
 	}
 	made, err := p.api().Register(t.Context(), list)
 	p.must(err)
@@ -191,7 +191,7 @@ func (p *works) work(round, pressRows int) {
 		p.must(err)
 		_, err = cl.UpdateShadow(ctx, client.ShadowID{Device: id}, fmt.Appendf(nil, `{"state":{"desired":{%q:true}}}`, name), nil)
 		p.must(err)
-		_, err = cl.SendCommand(ctx, id, api.CommandRequest{ID: name, CommandContent: api.CommandContent{Text: name}})
+		_, err = cl.SendCommand(ctx, id, v1.CommandRequest{ID: name, CommandContent: v1.CommandContent{Text: name}})
 		p.must(err)
 		for _, topic := range []string{"orders/" + id, id + "/" + name} {
 			_, err = sender.Publish(ctx, &paho.Publish{Topic: topic, QoS: 1, Payload: []byte(id + name), Retain: true})
@@ -204,13 +204,13 @@ func (p *works) work(round, pressRows int) {
 	p.must(err)
 	post(p.T, p.via, fmt.Sprintf(`{"device_id":"gone-%d","sensors":{"flow":1}}`, round))
 	p.must(cl.DeleteDeviceData(ctx, fmt.Sprintf("gone-%d", round)))
-	_, err = cl.SetState(ctx, api.StateRequest{State: "suspended", Reason: name}, p.ids[worksDevices-1])
+	_, err = cl.SetState(ctx, v1.StateRequest{State: "suspended", Reason: name}, p.ids[worksDevices-1])
 	p.must(err)
-	_, err = cl.SetState(ctx, api.StateRequest{State: "active"}, p.ids[worksDevices-1])
+	_, err = cl.SetState(ctx, v1.StateRequest{State: "active"}, p.ids[worksDevices-1])
 	p.must(err)
 	for _, id := range p.ids[3:] { // the findings of earlier rounds are repeats, wherever their devices have gone
 		for earlier := range round + 1 {
-			if got := postFindings(p.T, cl, findingOf(id, earlier, 60))[0]; earlier < round && got.Outcome != api.FindingRepeated {
+			if got := postFindings(p.T, cl, findingOf(id, earlier, 60))[0]; earlier < round && got.Outcome != v1.FindingRepeated {
 				p.Errorf("finding %d of %s, posted again: %+v", earlier, id, got)
 			} else if earlier == 1 && round == 2 {
 				p.must(cl.Normal(ctx, got.ID))
@@ -308,7 +308,7 @@ func (p *works) goesOn(round int) {
 		p.Errorf("sent again after change %d: %+v, want only duplicates", round, n)
 	}
 	for _, id := range p.ids {
-		if _, err := cl.SendCommand(ctx, id, api.CommandRequest{ID: "round-0", CommandContent: api.CommandContent{Text: "another"}}); err == nil {
+		if _, err := cl.SendCommand(ctx, id, v1.CommandRequest{ID: "round-0", CommandContent: v1.CommandContent{Text: "another"}}); err == nil {
 			p.Errorf("%s takes another command of an id that it has", id)
 		}
 	}
@@ -337,13 +337,13 @@ func (p *works) changesItsMind() {
 	ctx, cl := p.Context(), p.api()
 	for i, phase := range []string{"preparing", "pausing", "copying", "switching"} {
 		p.must(cl.Resize(ctx, 4+i))
-		for s := (api.Sharding{Resize: &api.Resize{}}); s.Resize != nil && ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+		for s := (v1.Sharding{Resize: &v1.Resize{}}); s.Resize != nil && ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
 			now, err := cl.Sharding(ctx, 0)
 			if err != nil {
 				continue
 			}
 			if s = now; s.Resize != nil && s.Resize.Phase == phase {
-				if err := cl.CancelResize(ctx); !errors.Is(err, api.ErrConflict) {
+				if err := cl.CancelResize(ctx); !errors.Is(err, v1.ErrConflict) {
 					p.must(err)
 				}
 			}
@@ -369,8 +369,8 @@ func (p *works) end(url string) {
 	for _, x := range p.presses {
 		want, _ := x.detected(p.T, pressRows)
 		got := anomaliesOf(p.T, p.via, x.device)
-		slices.SortFunc(got, func(a, b api.Anomaly) int { return int(a.Opened - b.Opened) })
-		if !slices.EqualFunc(got, want, func(a, b api.Anomaly) bool { return inTable(&a) == inTable(&b) }) {
+		slices.SortFunc(got, func(a, b v1.Anomaly) int { return int(a.Opened - b.Opened) })
+		if !slices.EqualFunc(got, want, func(a, b v1.Anomaly) bool { return inTable(&a) == inTable(&b) }) {
 			p.Errorf("%s has the anomalies %+v, a file with its readings %+v", x.device, got, want)
 		}
 		if stored, err := readings(p.Context(), p.via, x.device); err != nil || len(stored) != 3*pressRows {

@@ -22,7 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -207,7 +207,7 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 	}
 	token := func(id string) (secret, credential string) {
 		t.Helper()
-		var made api.Registered
+		var made v1.Registered
 		if err := json.Unmarshal([]byte(succeeds(t, n, "device", "register", id, "--token", "--json")), &made); err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/pgtest"
@@ -185,7 +185,7 @@ func (r *rolling) upAndBack() {
 	for _, n := range nodes[:2] {
 		testenv.Eventually(t, n.ID+" understands what nodes of both releases report", func() bool {
 			st, err := status(t, n)
-			return err == nil && len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return n.Backlog == nil })
+			return err == nil && len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(n v1.Node) bool { return n.Backlog == nil })
 		})
 	}
 	testenv.Eventually(t, "status says which nodes are newer", func() bool {
@@ -222,7 +222,7 @@ func waitsForTheOperator(t *testing.T, n *devcluster.Node) {
 		if err != nil {
 			return err
 		}
-		return testenv.Expect(st.Upgrade != nil && st.Upgrade.State == api.UpgradePending && st.FeatureLevel >= feature.Reversible && st.FeatureLevel < feature.Latest)
+		return testenv.Expect(st.Upgrade != nil && st.Upgrade.State == v1.UpgradePending && st.FeatureLevel >= feature.Reversible && st.FeatureLevel < feature.Latest)
 	})
 	testenv.Eventually(t, "the command tells what waits for it", func() bool {
 		out := succeeds(t, n, "cluster", "upgrade", "status")
@@ -268,7 +268,7 @@ func (r *rolling) finish() {
 		if err != nil {
 			return err
 		}
-		return testenv.Expect(st.Nodes[2].State != api.NodeAlive)
+		return testenv.Expect(st.Nodes[2].State != v1.NodeAlive)
 	})
 	r.roll("", "--exec", restartByShell)
 	testenv.Eventually(t, "the audit log has it", func() bool { return strings.Contains(succeeds(t, nodes[2], "audit", "list"), "finish-upgrade") })

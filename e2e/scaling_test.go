@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/relay"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -62,7 +62,7 @@ func addNodes(t *testing.T, c *devcluster.Cluster, zones ...string) {
 	}
 }
 
-func planOf(t *testing.T, n *devcluster.Node, args ...string) (plan api.Rebalance) {
+func planOf(t *testing.T, n *devcluster.Node, args ...string) (plan v1.Rebalance) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(succeeds(t, n, append([]string{"rebalance", "--json"}, args...)...)), &plan); err != nil {
 		t.Fatal(err)
@@ -101,11 +101,11 @@ func testNodesComeAndLeaveByCommandsAndWhatIsUnsafeIsRefused(t *testing.T) {
 		}
 	}
 	testenv.Eventually(t, "every node has its share of replicas and leaders", func() bool { // leaders leave a disk for as long as it is slow
-		return !slices.ContainsFunc(planOf(t, first, "--dry-run").Nodes, func(n api.NodeLoad) bool { return n.Now != n.After })
+		return !slices.ContainsFunc(planOf(t, first, "--dry-run").Nodes, func(n v1.NodeLoad) bool { return n.Now != n.After })
 	})
 	fails(t, first, "no node would be left in zone c", "nodes", "remove", "n2")
 
-	release, err := clientOf(t, first).HoldChange(t.Context(), api.Change{Kind: "upgrade", What: "to 2.0"})
+	release, err := clientOf(t, first).HoldChange(t.Context(), v1.Change{Kind: "upgrade", What: "to 2.0"})
 	if err != nil {
 		t.Fatal(err)
 	}

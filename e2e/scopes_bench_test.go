@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -37,7 +37,7 @@ func BenchmarkScopedQuery(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	scoped, err := admin.CreateToken(b.Context(), api.TokenRequest{Name: "north", Role: auth.Viewer, Expires: "1d", Scope: &auth.Scope{Groups: []string{"north"}}})
+	scoped, err := admin.CreateToken(b.Context(), v1.TokenRequest{Name: "north", Role: auth.Viewer, Expires: "1d", Scope: &auth.Scope{Groups: []string{"north"}}})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -184,10 +184,10 @@ func (m team) checkWrites() {
 	hook.expect(403, "POST /topics/gateways%2Fown-1%2Ftelemetry", `{"device_id":"zzmark","sensors":{"sent_a":1}}`)
 	hook.expect(200, "POST /api/v1/telemetry", `[{"device_id":"zzmark","sensors":{"sent_b":1}},{"device_id":"own-1","sensors":{"sent_b":1}}]`, `"refused":1`)
 	hook.expect(400, "POST /write", "sent_c,device_id=zzmark x=1\nsent_c,device_id=own-1 x=1")
-	batch := api.PublishBatch{Client: "hook"}
+	batch := v1.PublishBatch{Client: "hook"}
 	for i, id := range []string{"own-1", marker} {
 		payload := []byte(`{"sensors":{"sent_d":1}}`)
-		batch.Publishes = append(batch.Publishes, api.BatchPublish{Topic: "devices/" + id + "/telemetry", Payload: payload, PacketID: uint16(i + 1)})
+		batch.Publishes = append(batch.Publishes, v1.BatchPublish{Topic: "devices/" + id + "/telemetry", Payload: payload, PacketID: uint16(i + 1)})
 	}
 	body, _ := json.Marshal(batch)
 	hook.expect(200, "POST /api/v1/telemetry/publishes", string(body), "group add")

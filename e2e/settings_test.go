@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -20,7 +20,7 @@ func testSettingsReachShardsThatWereAway(t *testing.T) {
 	c := testcluster.Start(t, func(o *devcluster.Options) { o.Shards, o.Replicas = 6, 1 })
 	nodes := c.Nodes()
 	succeeds(t, nodes[0], "anomalies", "range", "celsius", "--min=-40", "--max=125")
-	settings := func(n *devcluster.Node) api.WatchSettings {
+	settings := func(n *devcluster.Node) v1.WatchSettings {
 		t.Helper()
 		s, err := clientOf(t, n).WatchSettings(t.Context())
 		if err != nil {

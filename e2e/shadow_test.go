@@ -14,7 +14,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -172,7 +172,7 @@ func TestShadowsWithTheDeviceSDKsOfAWS(t *testing.T) {
 	n := c.Nodes()
 	aws.Issue("thing", 2, "AWS IoT Certificate")
 	succeeds(t, n[0], "device", "register", "lamp", "--certificate", aws.Path("thing.pem"))
-	var hub api.Registered
+	var hub v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, n[0], "device", "register", "hub", "--token", "--json")), &hub); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -121,12 +121,12 @@ func (u *updating) swupdate(t *testing.T) {
 	}
 	succeeds(t, u.first, "firmware", "rollout", "start", "board", "2.0", "--stages", "all", "--watch", "1s")
 	install("2.0")
-	if r := reaches(t, u.first, "board-2-0", rollout.Running); r.Progress.InProgress != 1 {
+	if r := reaches(t, u.first, "board-2-0", rolloutspec.Running); r.Progress.InProgress != 1 {
 		t.Errorf("before the restart: %+v", r.Progress)
 	}
 	shutdown()
 	shutdown = b.boot(t, 1, true)
-	reaches(t, u.first, "board-2-0", rollout.Completed)
+	reaches(t, u.first, "board-2-0", rolloutspec.Completed)
 
 	// The next one is withdrawn between installation and restart. The board's "it has worked" must not count for the way back.
 	succeeds(t, u.first, "firmware", "rollout", "start", "board", "3.0", "--stages", "all")
@@ -136,8 +136,8 @@ func (u *updating) swupdate(t *testing.T) {
 	shutdown = b.boot(t, 2, true)
 	install("2.0")
 	testenv.Eventually(t, "the board has told that it runs 3.0", reports("3.0"))
-	reaches(t, u.first, "board-3-0", rollout.RollingBack)
+	reaches(t, u.first, "board-3-0", rolloutspec.RollingBack)
 	shutdown()
 	b.boot(t, 0, true)
-	reaches(t, u.first, "board-3-0", rollout.RolledBack)
+	reaches(t, u.first, "board-3-0", rolloutspec.RolledBack)
 }

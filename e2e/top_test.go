@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -89,9 +89,9 @@ func TestTopShowsTheClusterAndOutlivesItsNode(t *testing.T) {
 	})
 	dialMQTT(t, nodes[2], mqttOptions{id: "idle", clean: true})
 
-	var l api.Live
+	var l v1.Live
 	testenv.Eventually(t, "the node without clients knows the traffic of all", func() bool {
-		l = api.Live{}
+		l = v1.Live{}
 		if err := json.Unmarshal([]byte(succeeds(t, nodes[0], "top", "--json")), &l); err != nil {
 			t.Fatal(err)
 		}

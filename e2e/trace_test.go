@@ -22,8 +22,8 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -122,7 +122,7 @@ func postTraced(ctx context.Context, node *devcluster.Node, body string, n int) 
 }
 
 // awaitTrace asks a node until the trace of a device is as wanted.
-func awaitTrace(t *testing.T, n *devcluster.Node, device, what string, ok func(*api.Trace) bool) (got api.Trace) {
+func awaitTrace(t *testing.T, n *devcluster.Node, device, what string, ok func(*v1.Trace) bool) (got v1.Trace) {
 	t.Helper()
 	cl := clientOf(t, n)
 	defer func() {
@@ -143,15 +143,15 @@ func awaitTrace(t *testing.T, n *devcluster.Node, device, what string, ok func(*
 }
 
 // outcomes wants these messages, the latest first, as VIA:OUTCOME.
-func outcomes(want ...string) func(*api.Trace) bool {
-	return func(got *api.Trace) bool {
-		return slices.EqualFunc(got.Messages, want, func(m api.TracedMessage, w string) bool { return m.Via+":"+m.Outcome == w })
+func outcomes(want ...string) func(*v1.Trace) bool {
+	return func(got *v1.Trace) bool {
+		return slices.EqualFunc(got.Messages, want, func(m v1.TracedMessage, w string) bool { return m.Via+":"+m.Outcome == w })
 	}
 }
 
-func refusedFor(kind, reason string) func(*api.Trace) bool {
-	return func(got *api.Trace) bool {
-		return slices.ContainsFunc(got.Refusals, func(r api.TracedRefusal) bool { return r.Kind == kind && strings.Contains(r.Reason+r.Remedy, reason) })
+func refusedFor(kind, reason string) func(*v1.Trace) bool {
+	return func(got *v1.Trace) bool {
+		return slices.ContainsFunc(got.Refusals, func(r v1.TracedRefusal) bool { return r.Kind == kind && strings.Contains(r.Reason+r.Remedy, reason) })
 	}
 }
 
@@ -186,7 +186,7 @@ func tracedSteps(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	}
 	publishTraced(t, device, "devices/pump/telemetry", fmt.Sprintf(reading, 1), 0)
 	publishTraced(t, device, "devices/pump/telemetry", "{\x1b[2J", 0)
-	var got api.Trace
+	var got v1.Trace
 	for _, n := range nodes {
 		got = awaitTrace(t, n, "pump", "all five", outcomes("mqtt:quarantined", "mqtt:duplicate", "http:stored", "gateway:stored", "mqtt:stored"))
 	}
@@ -218,7 +218,7 @@ func tracedSteps(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	if err := postTraced(t.Context(), nodes[0], history.String(), 4); err != nil {
 		t.Fatal(err)
 	}
-	last := awaitTrace(t, nodes[2], "warm", "a score", func(got *api.Trace) bool { return got.More && got.Messages[0].Score != nil }).Messages[0]
+	last := awaitTrace(t, nodes[2], "warm", "a score", func(got *v1.Trace) bool { return got.More && got.Messages[0].Score != nil }).Messages[0]
 	for r, err := range clientOf(t, nodes[2]).Readings(t.Context(), client.ReadingsQuery{Device: "warm", From: last.Time.Time()}) {
 		if err != nil || float32(r.Score) != float32(*last.Score) || last.TraceID != traceID(4) {
 			t.Errorf("the reading is %+v (%v), its message %+v with score %v", r, err, last, *last.Score)
@@ -251,9 +251,9 @@ func tracedRefusals(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	awaitTrace(t, nodes[2], ".web", "no id of a device, over HTTP", refusedFor("publish", ""))
 
 	post(t, nodes[0], `{"device_id":"behind","sensors":{"t":1}}`)
-	awaitTrace(t, nodes[2], "behind", "its message", func(got *api.Trace) bool { return len(got.Messages) == 1 })
+	awaitTrace(t, nodes[2], "behind", "its message", func(got *v1.Trace) bool { return len(got.Messages) == 1 })
 	succeeds(t, nodes[0], "device", "delete", "behind", "--data", "--confirm")
-	awaitTrace(t, nodes[2], "behind", "nothing after its deletion", func(got *api.Trace) bool { return len(got.Messages)+len(got.Refusals) == 0 })
+	awaitTrace(t, nodes[2], "behind", "nothing after its deletion", func(got *v1.Trace) bool { return len(got.Messages)+len(got.Refusals) == 0 })
 
 	testenv.Eventually(t, "a device with a token", func() bool { // as soon as the cluster has the feature level
 		_, _, code := try(t, "device", "register", "locked", "--token", "--api", "http://"+nodes[0].HTTP)
@@ -270,9 +270,9 @@ func tracedRefusals(t *testing.T, nodes []*devcluster.Node, o *observers) {
 }
 
 func tracedCrash(t *testing.T, nodes []*devcluster.Node, o *observers) {
-	before := awaitTrace(t, nodes[0], "pump", "all nodes", func(got *api.Trace) bool { return len(got.Warnings) == 0 })
-	at := slices.IndexFunc(before.Nodes, func(n api.TracedNode) bool { return n.Replica })
-	dead, asked := nodes[at], nodes[at+1+slices.IndexFunc(before.Nodes[at+1:], func(n api.TracedNode) bool { return n.Replica })]
+	before := awaitTrace(t, nodes[0], "pump", "all nodes", func(got *v1.Trace) bool { return len(got.Warnings) == 0 })
+	at := slices.IndexFunc(before.Nodes, func(n v1.TracedNode) bool { return n.Replica })
+	dead, asked := nodes[at], nodes[at+1+slices.IndexFunc(before.Nodes[at+1:], func(n v1.TracedNode) bool { return n.Replica })]
 	if err := postTraced(t.Context(), asked, `{"device_id":"pump","sensors":{"t":2}}`, 8); err != nil {
 		t.Fatal(err)
 	}
@@ -284,12 +284,12 @@ func tracedCrash(t *testing.T, nodes []*devcluster.Node, o *observers) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var posting sync.WaitGroup
 	posting.Go(func() { _ = postTraced(ctx, asked, `{"device_id":"pump","sensors":{"t":3}}`, 7) }) // one of two replicas commits nothing
-	got := awaitTrace(t, asked, "pump", "one without a quorum", func(got *api.Trace) bool {
-		return len(got.Messages) == 7 && (got.Messages[0].Outcome == api.TraceWaiting || got.Messages[0].Outcome == api.TraceUnknown)
+	got := awaitTrace(t, asked, "pump", "one without a quorum", func(got *v1.Trace) bool {
+		return len(got.Messages) == 7 && (got.Messages[0].Outcome == v1.TraceWaiting || got.Messages[0].Outcome == v1.TraceUnknown)
 	})
 	cancel()
 	posting.Wait()
-	if m := got.Messages[6-at]; got.Nodes[at].Error == "" || m.Outcome != api.TraceStored || m.Index != before.Messages[4-at].Index || m.Steps.Gather != nil {
+	if m := got.Messages[6-at]; got.Nodes[at].Error == "" || m.Outcome != v1.TraceStored || m.Index != before.Messages[4-at].Index || m.Steps.Gather != nil {
 		t.Errorf("the message that %s had received: %+v; nodes %+v", dead.ID, m, got.Nodes)
 	}
 	wants(t, "trace", succeeds(t, asked, "trace", "pump"), "Incomplete: "+dead.ID)
@@ -303,8 +303,8 @@ func tracedCrash(t *testing.T, nodes []*devcluster.Node, o *observers) {
 			return strings.Contains(e, `"level":"fatal"`) && strings.Contains(e, "SIGABRT") && strings.Contains(e, `"node":"`+dead.ID+`"`)
 		})
 	})
-	awaitTrace(t, dead, "pump", "all nodes again", func(got *api.Trace) bool {
-		return len(got.Warnings) == 0 && got.Messages[len(got.Messages)-1].Outcome == api.TraceStored
+	awaitTrace(t, dead, "pump", "all nodes again", func(got *v1.Trace) bool {
+		return len(got.Warnings) == 0 && got.Messages[len(got.Messages)-1].Outcome == v1.TraceStored
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -48,16 +48,16 @@ func TestAnUpgradeLocksNobodyOut(t *testing.T) {
 	succeeds(t, n, "device", "attributes", "set", "press", "room=b12")
 
 	notes := func() string {
-		var st api.Status
+		var st v1.Status
 		testenv.Eventually(t, "all nodes report, without alarms", func() bool { // a stalled node is left out, or suspected
-			st = api.Status{}
+			st = v1.Status{}
 			if err := json.Unmarshal([]byte(succeeds(t, n, "status", "--json")), &st); err != nil {
 				t.Fatal(err)
 			}
 			if len(st.Alarms) > 0 {
 				t.Logf("alarms: %q", st.Alarms)
 			}
-			return len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return x.Backlog == nil })
+			return len(st.Alarms) == 0 && !slices.ContainsFunc(st.Nodes, func(x v1.Node) bool { return x.Backlog == nil })
 		})
 		return strings.Join(st.Notices, "\n")
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	proxyproto "github.com/pires/go-proxyproto"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -94,7 +94,7 @@ func TestDevicesLogInOverEveryTransport(t *testing.T) {
 
 	aws.Issue("AWS IoT Certificate", 2, "")
 	succeeds(t, n, "device", "register", "lamp", "--certificate", aws.Path("AWS IoT Certificate.pem"))
-	var made api.Registered
+	var made v1.Registered
 	if err := json.Unmarshal([]byte(succeeds(t, n, "device", "register", "pump", "--token", "--json")), &made); err != nil {
 		t.Fatal(err)
 	}

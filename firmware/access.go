@@ -10,6 +10,7 @@ import (
 	"time"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // ErrNotAssigned is wrapped when a device requests firmware that is not assigned to it.
@@ -24,7 +25,7 @@ type Fleet interface {
 	// Profile describes a device.
 	Profile(ctx context.Context, device string) (Profile, error)
 	// Installs returns the artefact of a rollout's job and the attribute that confirms it; nil for any other job.
-	Installs(job string) (a *Artefact, attribute string)
+	Installs(job string) (a *manifest.Artefact, attribute string)
 }
 
 // Profile is the part of a device's state that concerns firmware.
@@ -35,13 +36,13 @@ type Profile struct {
 
 // Authorize returns nil if a job that was released to the device, and has neither failed nor been canceled, installs
 // the artefact or names it in its document. A refusal wraps ErrNotAssigned; after any other error the answer is unknown.
-func (l *Library) Authorize(ctx context.Context, device string, a *Artefact) error {
+func (l *Library) Authorize(ctx context.Context, device string, a *manifest.Artefact) error {
 	return l.authorize(ctx, device, a, false)
 }
 
 // AuthorizeStream is Authorize for the many requests of one download over MQTT: a grant is reused for two seconds.
 // An anonymous client can use any device name, so it is only kept from the firmware of another model.
-func (l *Library) AuthorizeStream(ctx context.Context, device string, a *Artefact, anonymous bool) error {
+func (l *Library) AuthorizeStream(ctx context.Context, device string, a *manifest.Artefact, anonymous bool) error {
 	key := grant{device, a.SHA256, anonymous}
 	if l.grants.has(key) {
 		return nil
@@ -53,16 +54,16 @@ func (l *Library) AuthorizeStream(ctx context.Context, device string, a *Artefac
 	return err
 }
 
-func (l *Library) authorize(ctx context.Context, device string, a *Artefact, anonymous bool) error {
+func (l *Library) authorize(ctx context.Context, device string, a *manifest.Artefact, anonymous bool) error {
 	if l.Fleet == nil {
-		return Errorf(ErrNotAssigned, "this node cannot check device jobs")
+		return manifest.Errorf(ErrNotAssigned, "this node cannot check device jobs")
 	}
 	p, err := l.Fleet.Profile(ctx, device)
 	switch model := p.Attributes["model"]; {
 	case err != nil:
 		return fmt.Errorf("read device %s: %w", device, err)
 	case p.Blocked:
-		return Errorf(ErrNotAssigned, "device %s is suspended or retired", device)
+		return manifest.Errorf(ErrNotAssigned, "device %s is suspended or retired", device)
 	case anonymous && (model == "" || model == a.Model):
 		return nil
 	}
@@ -70,12 +71,12 @@ func (l *Library) authorize(ctx context.Context, device string, a *Artefact, ano
 	if err != nil {
 		return fmt.Errorf("read the jobs of %s: %w", device, err)
 	} else if !assigned {
-		return Errorf(ErrNotAssigned, "no current job of device %s uses this firmware", device)
+		return manifest.Errorf(ErrNotAssigned, "no current job of device %s uses this firmware", device)
 	}
 	return nil
 }
 
-func (l *Library) assigned(ctx context.Context, device string, a *Artefact) (bool, error) {
+func (l *Library) assigned(ctx context.Context, device string, a *manifest.Artefact) (bool, error) {
 	list, err := l.Fleet.Executions(ctx, device)
 	if err != nil {
 		return false, err
@@ -108,7 +109,7 @@ func (l *Library) assigned(ctx context.Context, device string, a *Artefact) (boo
 var streamReference = regexp.MustCompile(`(?:[:,\[]\s*"|/streams\\?/)([A-Za-z0-9_-]+)["/\\]`)
 
 // names reports whether an expanded job document has a link to the file of an artefact, or the name of its stream.
-func (c *catalog) names(document []byte, a *Artefact) bool {
+func (c *catalog) names(document []byte, a *manifest.Artefact) bool {
 	for _, m := range streamReference.FindAllSubmatch(document, -1) {
 		if b := c.byStream[string(m[1])]; b != nil && b.SHA256 == a.SHA256 {
 			return true

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // oneJob is a fleet whose devices all have the same execution.
 type oneJob struct {
 	execution executions.Execution
-	installs  *Artefact
+	installs  *manifest.Artefact
 	document  string
 	profile   Profile
 	err       error
@@ -27,13 +28,13 @@ func (f *oneJob) Document(context.Context, string, string) ([]byte, error) {
 	return []byte(f.document), nil
 }
 func (f *oneJob) Profile(context.Context, string) (Profile, error) { return f.profile, nil }
-func (f *oneJob) Installs(string) (*Artefact, string)              { return f.installs, "" }
+func (f *oneJob) Installs(string) (*manifest.Artefact, string)     { return f.installs, "" }
 
-func twoArtefacts() (l *Library, lamp, valve *Artefact) {
-	lamp = &Artefact{Manifest: Manifest{Model: "lamp", Version: "2", SHA256: "a"}, Stream: "lamp-ota", File: "f"}
-	valve = &Artefact{Manifest: Manifest{Model: "valve", Version: "2", SHA256: "b"}, Stream: "valve-ota", File: "f"}
+func twoArtefacts() (l *Library, lamp, valve *manifest.Artefact) {
+	lamp = &manifest.Artefact{Manifest: manifest.Manifest{Model: "lamp", Version: "2", SHA256: "a"}, Stream: "lamp-ota", File: "f"}
+	valve = &manifest.Artefact{Manifest: manifest.Manifest{Model: "valve", Version: "2", SHA256: "b"}, Stream: "valve-ota", File: "f"}
 	l = NewLibrary(Config{Secrets: []string{"s"}}, nil, nil)
-	l.inForce.Store(&catalog{artefacts: []*Artefact{lamp, valve}, byStream: map[string]*Artefact{lamp.Stream: lamp, valve.Stream: valve}})
+	l.inForce.Store(&catalog{artefacts: []*manifest.Artefact{lamp, valve}, byStream: map[string]*manifest.Artefact{lamp.Stream: lamp, valve.Stream: valve}})
 	return l, lamp, valve
 }
 
@@ -75,7 +76,7 @@ func TestStreamGrantIsShortAndNotShared(t *testing.T) {
 		l, lamp, valve := twoArtefacts()
 		fleet := &oneJob{profile: Profile{Attributes: map[string]string{"model": "lamp"}}}
 		l.Fleet = fleet
-		allowed := func(a *Artefact, anonymous bool) bool {
+		allowed := func(a *manifest.Artefact, anonymous bool) bool {
 			return l.AuthorizeStream(t.Context(), "d", a, anonymous) == nil
 		}
 		if !allowed(lamp, true) || allowed(valve, true) || allowed(lamp, false) {

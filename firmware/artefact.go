@@ -7,6 +7,7 @@ import (
 	"regexp"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // Limits of artefacts.
@@ -20,7 +21,7 @@ var (
 	streamForm = regexp.MustCompile(`^[A-Za-z0-9_-]{1,128}$`) // as AWS has it
 )
 
-func checkArtefact(a *Artefact) error {
+func checkArtefact(a *manifest.Artefact) error {
 	if err := a.Check(); err != nil {
 		return err
 	}
@@ -37,12 +38,12 @@ func checkArtefact(a *Artefact) error {
 
 // CheckArtefact is the settings.Kind.Check of [ArtefactsKind].
 func CheckArtefact(texts map[string]string, name string) error {
-	var a Artefact
+	var a manifest.Artefact
 	if err := json.Unmarshal([]byte(texts[name]), &a); err != nil {
 		return err
 	}
 	for other, text := range texts {
-		var b Artefact
+		var b manifest.Artefact
 		if other != name && json.Unmarshal([]byte(text), &b) == nil && b.Stream == a.Stream && b.SHA256 != a.SHA256 {
 			return fmt.Errorf("stream %s is already used by %s: choose another name", a.Stream, other)
 		}
@@ -50,4 +51,6 @@ func CheckArtefact(texts map[string]string, name string) error {
 	return checkArtefact(&a)
 }
 
-func invalid(format string, args ...any) error { return Errorf(device.ErrInvalid, format, args...) }
+func invalid(format string, args ...any) error {
+	return manifest.Errorf(device.ErrInvalid, format, args...)
+}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // The kinds of the cluster's settings in which the catalog is kept.
@@ -21,17 +23,17 @@ const (
 type catalog struct {
 	keyTexts, artefactTexts map[string]string
 
-	keys      []Key
-	public    []ed25519.PublicKey // of keys
-	artefacts []*Artefact         // by name
-	byName    map[string]*Artefact
-	byStream  map[string]*Artefact
-	byModule  map[string]*Artefact
+	keys      []manifest.Key
+	public    []ed25519.PublicKey  // of keys
+	artefacts []*manifest.Artefact // by name
+	byName    map[string]*manifest.Artefact
+	byStream  map[string]*manifest.Artefact
+	byModule  map[string]*manifest.Artefact
 }
 
 // readCatalog leaves out what it cannot read. An artefact that no trusted key has signed has no Key.
 func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
-	c := &catalog{keyTexts: keys, artefactTexts: artefacts, byName: map[string]*Artefact{}, byStream: map[string]*Artefact{}, byModule: map[string]*Artefact{}}
+	c := &catalog{keyTexts: keys, artefactTexts: artefacts, byName: map[string]*manifest.Artefact{}, byStream: map[string]*manifest.Artefact{}, byModule: map[string]*manifest.Artefact{}}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(keys)) {
 		key, err := ParsePublicKey([]byte(keys[name]))
@@ -39,10 +41,10 @@ func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
 			errs = append(errs, fmt.Errorf("key %s: %w", name, err))
 			continue
 		}
-		c.keys, c.public = append(c.keys, Key{Name: name, PEM: keys[name], Fingerprint: fingerprint(key)}), append(c.public, key)
+		c.keys, c.public = append(c.keys, manifest.Key{Name: name, PEM: keys[name], Fingerprint: fingerprint(key)}), append(c.public, key)
 	}
 	for _, name := range slices.Sorted(maps.Keys(artefacts)) {
-		a := new(Artefact)
+		a := new(manifest.Artefact)
 		if err := json.Unmarshal([]byte(artefacts[name]), a); err != nil {
 			errs = append(errs, fmt.Errorf("artefact %s: %w", name, err))
 			continue
@@ -57,7 +59,7 @@ func readCatalog(keys, artefacts map[string]string) (*catalog, error) {
 }
 
 // signer is the name of the trusted key that has signed an artefact, "" for none. The one that it names is tried first.
-func (c *catalog) signer(a *Artefact) string {
+func (c *catalog) signer(a *manifest.Artefact) string {
 	statement := a.Statement()
 	for _, named := range []bool{true, false} {
 		for i, k := range c.keys {

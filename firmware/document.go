@@ -2,9 +2,11 @@ package firmware
 
 import (
 	"encoding/json"
+
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
-func checkDocument(a *Artefact) error {
+func checkDocument(a *manifest.Artefact) error {
 	if len(a.Document) > DocumentBytesMax {
 		return invalid("the job document is %d bytes, the limit is %d", len(a.Document), DocumentBytesMax)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // Config says how links are made.
@@ -86,7 +87,9 @@ func (l *Library) UseArtefacts(texts map[string]string) error {
 	return err
 }
 
-func blobRef(a *Artefact) blob.Ref { return blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket} }
+func blobRef(a *manifest.Artefact) blob.Ref {
+	return blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket}
+}
 
 // latest is the catalog with everything that was acknowledged before, of which this node may not have heard yet.
 func (l *Library) latest(ctx context.Context) *catalog {
@@ -99,10 +102,10 @@ func (l *Library) latest(ctx context.Context) *catalog {
 }
 
 // Keys lists those that are trusted, by name.
-func (l *Library) Keys(ctx context.Context) []Key { return l.latest(ctx).keys }
+func (l *Library) Keys(ctx context.Context) []manifest.Key { return l.latest(ctx).keys }
 
 // AddKey trusts a key. One that has the name already is not replaced: all that it has signed would lose its trust.
-func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
+func (l *Library) AddKey(ctx context.Context, k manifest.Key) (manifest.Key, error) {
 	key, err := ParsePublicKey([]byte(k.PEM))
 	if err != nil {
 		return k, err
@@ -110,7 +113,7 @@ func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
 	k.PEM, k.Fingerprint = string(encodePublic(key)), fingerprint(key)
 	return k, l.documents.Change(ctx, KeysKind, k.Name, func(old string) (string, error) {
 		if old != "" && old != k.PEM {
-			return "", Errorf(ErrConflict, "a different key named %s already exists: choose another name, or remove it first", k.Name)
+			return "", manifest.Errorf(manifest.ErrConflict, "a different key named %s already exists: choose another name, or remove it first", k.Name)
 		}
 		return k.PEM, nil
 	})
@@ -120,35 +123,35 @@ func (l *Library) AddKey(ctx context.Context, k Key) (Key, error) {
 func (l *Library) RemoveKey(ctx context.Context, name string) error {
 	return l.documents.Change(ctx, KeysKind, name, func(old string) (string, error) {
 		if old == "" {
-			return "", Errorf(device.ErrNotFound, "key %s not found: see sluice firmware key list", name)
+			return "", manifest.Errorf(device.ErrNotFound, "key %s not found: see sluice firmware key list", name)
 		}
 		return "", nil
 	})
 }
 
 // List returns all artefacts by model and version. Nobody changes them.
-func (l *Library) List(ctx context.Context) []*Artefact { return l.latest(ctx).artefacts }
+func (l *Library) List(ctx context.Context) []*manifest.Artefact { return l.latest(ctx).artefacts }
 
 // Find returns an artefact by its name, trusted or not. Only one that this node does not know costs a question to another.
-func (l *Library) Find(ctx context.Context, name string) (*Artefact, error) {
+func (l *Library) Find(ctx context.Context, name string) (*manifest.Artefact, error) {
 	a := l.catalog().byName[name]
 	if a == nil {
 		a = l.latest(ctx).byName[name]
 	}
 	if a == nil {
-		return nil, Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
+		return nil, manifest.Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
 	}
 	return a, nil
 }
 
 // Known is Find for requests of anybody: it asks no other node, and returns nil for none.
-func (l *Library) Known(name string) *Artefact { return l.catalog().byName[name] }
+func (l *Library) Known(name string) *manifest.Artefact { return l.catalog().byName[name] }
 
 // Module is Known for the id of a hawkBit software module, see [Manifest.ModuleID].
-func (l *Library) Module(id string) *Artefact { return l.catalog().byModule[id] }
+func (l *Library) Module(id string) *manifest.Artefact { return l.catalog().byModule[id] }
 
 // Stream returns the trusted artefact of a stream, nil for none.
-func (l *Library) Stream(name string) *Artefact {
+func (l *Library) Stream(name string) *manifest.Artefact {
 	if a := l.catalog().byStream[name]; a != nil && a.Key != "" {
 		return a
 	}
@@ -156,7 +159,7 @@ func (l *Library) Stream(name string) *Artefact {
 }
 
 // Open reads an artefact until ctx ends.
-func (l *Library) Open(ctx context.Context, a *Artefact) *blob.Reader {
+func (l *Library) Open(ctx context.Context, a *manifest.Artefact) *blob.Reader {
 	return l.files.Open(ctx, blobRef(a))
 }
 
@@ -166,7 +169,7 @@ func (l *Library) Holders(ctx context.Context) map[string][]string { return l.fi
 // Upload adds an artefact of which the manifest, the signature and perhaps file, stream and document are given. The
 // signature is checked before body is read. On return the artefact survives the loss of a zone. The same file may be
 // uploaded again, with another signature for example; another one never gets the same model and version.
-func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Artefact, error) {
+func (l *Library) Upload(ctx context.Context, a manifest.Artefact, body io.Reader) (*manifest.Artefact, error) {
 	if err := a.Check(); err != nil {
 		return nil, err
 	}
@@ -182,7 +185,7 @@ func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Arte
 		return nil, err
 	}
 	if c.byName[a.Name()] == nil && len(c.artefacts) >= ArtefactsMax {
-		return nil, Errorf(ErrConflict, "limit of %d artefacts reached: remove one with sluice firmware delete", ArtefactsMax)
+		return nil, manifest.Errorf(manifest.ErrConflict, "limit of %d artefacts reached: remove one with sluice firmware delete", ArtefactsMax)
 	}
 	sum1, sum5 := sha1.New(), md5.New()
 	ref, err := l.files.Put(ctx, blobRef(&a), io.TeeReader(body, io.MultiWriter(sum1, sum5)))
@@ -200,10 +203,10 @@ func (l *Library) Upload(ctx context.Context, a Artefact, body io.Reader) (*Arte
 }
 
 // checkReplacement says why an artefact cannot take the place of a description.
-func checkReplacement(a *Artefact, old string) error {
-	var was Artefact
+func checkReplacement(a *manifest.Artefact, old string) error {
+	var was manifest.Artefact
 	if json.Unmarshal([]byte(old), &was) == nil && was.Manifest != a.Manifest {
-		return Errorf(ErrConflict, "firmware %s already exists with different content (SHA-256 %s) and may be installed on devices: use a new version", a.Name(), was.SHA256)
+		return manifest.Errorf(manifest.ErrConflict, "firmware %s already exists with different content (SHA-256 %s) and may be installed on devices: use a new version", a.Name(), was.SHA256)
 	}
 	return nil
 }
@@ -211,12 +214,12 @@ func checkReplacement(a *Artefact, old string) error {
 // Delete removes an artefact that nobody needs. Its copies follow.
 func (l *Library) Delete(ctx context.Context, name string) error {
 	if who := l.Needed(ctx, name); who != "" {
-		return Errorf(ErrConflict, "firmware %s is needed by %s", name, who)
+		return manifest.Errorf(manifest.ErrConflict, "firmware %s is needed by %s", name, who)
 	}
-	var gone Artefact
+	var gone manifest.Artefact
 	err := l.documents.Change(ctx, ArtefactsKind, name, func(old string) (string, error) {
 		if old == "" {
-			return "", Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
+			return "", manifest.Errorf(device.ErrNotFound, "firmware %s not found: see sluice firmware list", name)
 		}
 		_ = json.Unmarshal([]byte(old), &gone) // what cannot be read is removed all the same
 		return "", nil
@@ -230,7 +233,7 @@ func (l *Library) Delete(ctx context.Context, name string) error {
 		}
 	}
 	if err := l.files.RemoveObject(ctx, blobRef(&gone)); err != nil {
-		return Errorf(ErrConflict, "firmware %s was deleted, but its object %s remains in the bucket: %v", name, gone.SHA256, err)
+		return manifest.Errorf(manifest.ErrConflict, "firmware %s was deleted, but its object %s remains in the bucket: %v", name, gone.SHA256, err)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
@@ -59,18 +60,18 @@ func newAlone(t *testing.T) *alone {
 func (c *alone) trust(t *testing.T, name string) {
 	private, public, _ := NewKey()
 	c.key, _ = ParsePrivateKey(private)
-	if _, err := c.AddKey(t.Context(), Key{Name: name, PEM: string(public)}); err != nil {
+	if _, err := c.AddKey(t.Context(), manifest.Key{Name: name, PEM: string(public)}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (c *alone) signed(model, version, content string) Artefact {
+func (c *alone) signed(model, version, content string) manifest.Artefact {
 	sum := sha256.Sum256([]byte(content))
-	m := Manifest{Model: model, Version: version, Size: int64(len(content)), SHA256: hex.EncodeToString(sum[:])}
-	return Artefact{Manifest: m, Signature: m.Sign(c.key)}
+	m := manifest.Manifest{Model: model, Version: version, Size: int64(len(content)), SHA256: hex.EncodeToString(sum[:])}
+	return manifest.Artefact{Manifest: m, Signature: m.Sign(c.key)}
 }
 
-func (c *alone) upload(t *testing.T, model, version, content string) *Artefact {
+func (c *alone) upload(t *testing.T, model, version, content string) *manifest.Artefact {
 	t.Helper()
 	a, err := c.Upload(t.Context(), c.signed(model, version, content), strings.NewReader(content))
 	if err != nil {
@@ -82,21 +83,21 @@ func (c *alone) upload(t *testing.T, model, version, content string) *Artefact {
 func TestWhatIsNotSignedAsItIsIsRefusedUnread(t *testing.T) {
 	c := newAlone(t)
 	c.upload(t, "lamp", "1", "one")
-	for want, change := range map[string]func(*Artefact){
-		"none of the 1 trusted keys":            func(a *Artefact) { a.Version = "3" },
-		"matches none of":                       func(a *Artefact) { a.Model = "pump" },
-		"signature is 0":                        func(a *Artefact) { a.Signature = nil },
-		`model "../x"`:                          func(a *Artefact) { a.Model = "../x" },
-		"is 0 bytes":                            func(a *Artefact) { a.Size = 0 },
-		"64 lower-case":                         func(a *Artefact) { a.SHA256 = "ab" },
-		"file name":                             func(a *Artefact) { a.File = `a"b` },
-		"not a JSON object":                     func(a *Artefact) { a.Document = `{"size":${syze}}` },
-		"already exists with different content": func(a *Artefact) { *a = c.signed("lamp", "1", "other") },
+	for want, change := range map[string]func(*manifest.Artefact){
+		"none of the 1 trusted keys":            func(a *manifest.Artefact) { a.Version = "3" },
+		"matches none of":                       func(a *manifest.Artefact) { a.Model = "pump" },
+		"signature is 0":                        func(a *manifest.Artefact) { a.Signature = nil },
+		`model "../x"`:                          func(a *manifest.Artefact) { a.Model = "../x" },
+		"is 0 bytes":                            func(a *manifest.Artefact) { a.Size = 0 },
+		"64 lower-case":                         func(a *manifest.Artefact) { a.SHA256 = "ab" },
+		"file name":                             func(a *manifest.Artefact) { a.File = `a"b` },
+		"not a JSON object":                     func(a *manifest.Artefact) { a.Document = `{"size":${syze}}` },
+		"already exists with different content": func(a *manifest.Artefact) { *a = c.signed("lamp", "1", "other") },
 	} {
 		a := c.signed("lamp", "2", "two")
 		change(&a)
 		_, err := c.Upload(t.Context(), a, iotest.ErrReader(errors.New("it was read")))
-		if !errors.Is(err, device.ErrInvalid) && !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), want) {
+		if !errors.Is(err, device.ErrInvalid) && !errors.Is(err, manifest.ErrConflict) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 const (
@@ -27,13 +29,13 @@ var ErrLink = errors.New("link is not valid")
 
 // Link is the address at which whoever has it gets an artefact, from any node. base is scheme and host, unless the
 // configuration has them; "" is this node.
-func (l *Library) Link(base string, a *Artefact, now time.Time) string {
+func (l *Library) Link(base string, a *manifest.Artefact, now time.Time) string {
 	return l.DeviceLink(base, "", a, now)
 }
 
 // DeviceLink is a Link that works only while [Library.Authorize] allows the device the artefact. Until all nodes
 // accept such links it is a plain Link.
-func (l *Library) DeviceLink(base, device string, a *Artefact, now time.Time) string {
+func (l *Library) DeviceLink(base, device string, a *manifest.Artefact, now time.Time) string {
 	if !l.BindsLinks() {
 		device = ""
 	}
@@ -48,7 +50,7 @@ func (l *Library) DeviceLink(base, device string, a *Artefact, now time.Time) st
 func (l *Library) BindsLinks() bool { return l.cfg.DeviceLinks == nil || l.cfg.DeviceLinks() }
 
 // Token is the token of a link without the device at its end, for a path that names the device already.
-func (l *Library) Token(device string, a *Artefact, now time.Time) string {
+func (l *Library) Token(device string, a *manifest.Artefact, now time.Time) string {
 	until := strconv.FormatInt(now.Add(LinkLife).Unix(), 10)
 	return until + "." + seal(l.cfg.Secrets[0], a, until, device)
 }
@@ -62,7 +64,7 @@ func LinkDevice(token string) string {
 }
 
 // linkFolder is the path of a link up to the file name.
-func linkFolder(a *Artefact) string {
+func linkFolder(a *manifest.Artefact) string {
 	return FilesPath + url.PathEscape(a.Model) + "/" + url.PathEscape(a.Version) + "/"
 }
 
@@ -77,7 +79,7 @@ func (l *Library) Base(used string) string {
 	return l.cfg.OwnURL
 }
 
-func seal(secret string, a *Artefact, until, device string) string {
+func seal(secret string, a *manifest.Artefact, until, device string) string {
 	mac := hmac.New(sha256.New, []byte(secret))
 	fmt.Fprintf(mac, "sluice firmware link\n%s\n%s%s", until, a.Statement(), device)
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:16])
@@ -85,7 +87,7 @@ func seal(secret string, a *Artefact, until, device string) string {
 
 // CheckLink says why the token of a link does not open an artefact. The error wraps ErrLink. For a
 // token with a [LinkDevice], the caller also calls [Library.Authorize].
-func (l *Library) CheckLink(a *Artefact, token string, now time.Time) error {
+func (l *Library) CheckLink(a *manifest.Artefact, token string, now time.Time) error {
 	until, rest, _ := strings.Cut(token, ".")
 	shown, device, _ := strings.Cut(rest, ".")
 	for _, secret := range l.cfg.Secrets {
@@ -93,11 +95,11 @@ func (l *Library) CheckLink(a *Artefact, token string, now time.Time) error {
 			continue
 		}
 		if seconds, _ := strconv.ParseInt(until, 10, 64); now.Unix() > seconds {
-			return Errorf(ErrLink, "the link expired at %s: request the job document again to get a new link", time.Unix(seconds, 0).UTC().Format(time.RFC3339))
+			return manifest.Errorf(ErrLink, "the link expired at %s: request the job document again to get a new link", time.Unix(seconds, 0).UTC().Format(time.RFC3339))
 		}
 		return nil
 	}
-	return Errorf(ErrLink, "the link was not issued by this cluster: use the link from the job document unchanged")
+	return manifest.Errorf(ErrLink, "the link was not issued by this cluster: use the link from the job document unchanged")
 }
 
 var placeholder = regexp.MustCompile(`\$\{(sluice:firmware-url|aws:iot:s3-presigned-url(?:-v2)?):([^}"]+)\}`)
@@ -136,13 +138,13 @@ type unresolved struct {
 }
 
 // byKey finds the artefact that stands for an object of S3, nil unless there is exactly one.
-func (c *catalog) byKey(address string) *Artefact {
+func (c *catalog) byKey(address string) *manifest.Artefact {
 	address, _, _ = strings.Cut(address, "?")
 	if u, err := url.Parse(address); err == nil {
 		address = u.Path
 	}
 	folders := strings.Split(path.Dir(address), "/")
-	var named, ofModel []*Artefact
+	var named, ofModel []*manifest.Artefact
 	for _, a := range c.artefacts {
 		if a.File != path.Base(address) {
 			continue
@@ -156,7 +158,7 @@ func (c *catalog) byKey(address string) *Artefact {
 		if len(ofModel) > 0 {
 			named = ofModel
 		}
-		named = slices.DeleteFunc(named, func(a *Artefact) bool { return !versionIn(a, folders, "", a.Model+"-", a.Model+"_") })
+		named = slices.DeleteFunc(named, func(a *manifest.Artefact) bool { return !versionIn(a, folders, "", a.Model+"-", a.Model+"_") })
 	}
 	if len(named) != 1 {
 		return nil
@@ -165,7 +167,7 @@ func (c *catalog) byKey(address string) *Artefact {
 }
 
 // versionIn reports whether the whole name of a folder is one of the prefixes, perhaps a v, and the version.
-func versionIn(a *Artefact, folders []string, prefixes ...string) bool {
+func versionIn(a *manifest.Artefact, folders []string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool {
 		return slices.Contains(folders, prefix+a.Version) || slices.Contains(folders, prefix+"v"+a.Version)
 	})

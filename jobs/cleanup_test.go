@@ -11,6 +11,7 @@ import (
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // atLevel gives a component the feature level that the world does not have.
@@ -48,7 +49,7 @@ func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
 	const fleet = 12_000
 	w := newWorld(t, 0)
 	budgets := w.withBudgets(feature.Version13)
-	spec := Spec{ID: "large"}
+	spec := jobspec.Spec{ID: "large"}
 	for i := range fleet {
 		spec.Targets.IDs = append(spec.Targets.IDs, fmt.Sprint("d", i))
 	}
@@ -59,7 +60,7 @@ func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
 		t.Fatalf("progress %+v, want a part of the fleet queued", p)
 	}
 	w.holds("large", "lacks memory")
-	if _, err := w.Create(t.Context(), Spec{ID: "next", Targets: spec.Targets, Document: []byte("{}")}); !errors.Is(err, device.ErrNoMemory) {
+	if _, err := w.Create(t.Context(), jobspec.Spec{ID: "next", Targets: spec.Targets, Document: []byte("{}")}); !errors.Is(err, device.ErrNoMemory) {
 		t.Errorf("a further job: %v, want %v", err, device.ErrNoMemory)
 	}
 	limit(budgets, 1<<30)
@@ -71,7 +72,7 @@ func TestEarlierLevelsDoNotChargeJobs(t *testing.T) {
 	w := newWorld(t, 10)
 	budgets := w.withBudgets(feature.Version12)
 	limit(budgets, 0)
-	w.create(Spec{ID: "a"})
+	w.create(jobspec.Spec{ID: "a"})
 	w.is("a", InProgress, executions.Counts{Queued: 10})
 	if budgets[0].Spent != 0 {
 		t.Errorf("%d bytes were charged, which version 1.2 would not replay", budgets[0].Spent)
@@ -81,7 +82,7 @@ func TestEarlierLevelsDoNotChargeJobs(t *testing.T) {
 func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
 	w := newWorld(t, 2)
 	budgets := w.withBudgets(feature.Version13)
-	w.create(Spec{ID: "update", Confirm: &Confirm{Attribute: "firmware", Value: "2"}})
+	w.create(jobspec.Spec{ID: "update", Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "2"}})
 	limit(budgets, 0)
 	for i, note := range []string{"E42", strings.Repeat("x", 500)} {
 		w.call(executions.Update, id(i), "update", `{"status":"IN_PROGRESS","statusDetails":{"note":"`+note+`"}}`)
@@ -92,7 +93,7 @@ func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
 	has(t, string(list[1].Details), "no room for details")
 	w.is("update", InProgress, executions.Counts{InProgress: 2})
 
-	w.create(Spec{ID: "back", After: &After{Job: "update"}})
+	w.create(jobspec.Spec{ID: "back", After: &jobspec.After{Job: "update"}})
 	w.is("back", InProgress, executions.Counts{Queued: 2})
 	w.ok(w.Delete(t.Context(), "update", true))
 	if _, err := w.Get(t.Context(), "update"); !errors.Is(err, device.ErrNotFound) {
@@ -104,7 +105,7 @@ func TestEndWaitingCancelsOnlyWhatDevicesHaveLeftQueued(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	w := newWorld(t, 3)
 	w.withBudgets(feature.Version13)
-	for _, spec := range []Spec{{ID: "plain", Retries: Retries{All: 3}}, {ID: "continuous", Continuous: true}, {ID: "paused"}, {ID: "resumed"}} {
+	for _, spec := range []jobspec.Spec{{ID: "plain", Retries: jobspec.Retries{All: 3}}, {ID: "continuous", Continuous: true}, {ID: "paused"}, {ID: "resumed"}} {
 		w.create(spec)
 	}
 	w.says("plain", "SUCCEEDED", id(0))
@@ -112,7 +113,7 @@ func TestEndWaitingCancelsOnlyWhatDevicesHaveLeftQueued(t *testing.T) {
 	w.ok(w.Pause(t.Context(), "resumed", ""))
 	w.pass(2 * week)
 	w.ok(w.Resume(t.Context(), "resumed"))
-	w.create(Spec{ID: "young"})
+	w.create(jobspec.Spec{ID: "young"})
 	if ended, err := w.EndWaiting(t.Context(), week); ended != 2 || err != nil {
 		t.Errorf("%d executions were ended, want 2: %v", ended, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 const (
@@ -31,15 +32,15 @@ func TestADeviceIsAnsweredAndToldAsByAWS(t *testing.T) {
 	}
 	equal(w.call(pending, lamp, "", ""), `{"timestamp":NOW,"inProgressJobs":[],"queuedJobs":[]}`)
 	equal(w.call(startNext, lamp, "", `{"clientToken":"t"}`), `{"clientToken":"t","timestamp":NOW}`)
-	w.create(Spec{ID: "a", Document: []byte(`{ "url": "http://h/?a=1&b=2", "n": 12345678901234567890 }`), TimeoutSeconds: 300})
+	w.create(jobspec.Spec{ID: "a", Document: []byte(`{ "url": "http://h/?a=1&b=2", "n": 12345678901234567890 }`), TimeoutSeconds: 300})
 	equal(string(w.notices[1].Payload), `{"timestamp":NOW,"execution":{"jobId":"a","queuedAt":NOW,"lastUpdatedAt":NOW,"versionNumber":1,"executionNumber":1,`+
 		`"status":"QUEUED","jobDocument":{"url":"http://h/?a=1&b=2","n":12345678901234567890}}}`)
 	w.hears("notify:Qa notify-next:a")
-	w.create(Spec{ID: "b"})
+	w.create(jobspec.Spec{ID: "b"})
 	w.hears("notify:QaQb")
 	w.says("b", "IN_PROGRESS", lamp)
 	w.hears("notify-next:b")
-	w.create(Spec{ID: "c"})
+	w.create(jobspec.Spec{ID: "c"})
 	w.hears("notify:IbQaQc")
 	w.ok(w.Delete(t.Context(), "c", true))
 	w.hears("notify:IbQa")
@@ -62,7 +63,7 @@ func TestADeviceIsAnsweredAndToldAsByAWS(t *testing.T) {
 
 func TestBadRequestsAreRefusedWithTheirCause(t *testing.T) {
 	w := newWorld(t, 1)
-	w.create(Spec{ID: "a"})
+	w.create(jobspec.Spec{ID: "a"})
 	for _, c := range []struct{ job, payload, code, cause string }{
 		{"a", `{"status":`, "InvalidJson", "unexpected end"},
 		{"a", `[]`, "InvalidJson", "another JSON type"},
@@ -88,7 +89,7 @@ func TestBadRequestsAreRefusedWithTheirCause(t *testing.T) {
 
 func TestDamagedPayloadsAreAnswered(t *testing.T) {
 	w, rnd := newWorld(t, 1), rand.New(rand.NewPCG(1, 2))
-	w.create(Spec{ID: "a"})
+	w.create(jobspec.Spec{ID: "a"})
 	good := `{"status":"IN_PROGRESS","statusDetails":{"a":"b"},"expectedVersion":0,"executionNumber":1,"includeJobDocument":true,"stepTimeoutInMinutes":5,"clientToken":"t"}`
 	for range 3000 {
 		b := []byte(good)
@@ -100,7 +101,7 @@ func TestDamagedPayloadsAreAnswered(t *testing.T) {
 
 func TestAnUpdateThatComesAgainIsAppliedOnce(t *testing.T) {
 	w := newWorld(t, 1)
-	w.create(Spec{ID: "a", Retries: Retries{Failed: 2}})
+	w.create(jobspec.Spec{ID: "a", Retries: jobspec.Retries{Failed: 2}})
 	twice := func(payload, want string) {
 		t.Helper()
 		for range 2 {
@@ -127,7 +128,7 @@ func TestTimers(t *testing.T) {
 		t.Helper()
 		has(t, w.call(describe, lamp, job, ""), fmt.Sprintf(`"approximateSecondsBeforeTimedOut":%d,`, int(d.Seconds())))
 	}
-	w.create(Spec{ID: "a", TimeoutSeconds: 20 * 60, Retries: Retries{TimedOut: 1}})
+	w.create(jobspec.Spec{ID: "a", TimeoutSeconds: 20 * 60, Retries: jobspec.Retries{TimedOut: 1}})
 	w.pass(time.Hour) // what is queued has no timer
 	w.call(startNext, lamp, "", `{"stepTimeoutInMinutes":15}`)
 	left("a", 15*time.Minute)
@@ -143,8 +144,8 @@ func TestTimers(t *testing.T) {
 	w.pass(time.Minute)
 	w.is("a", Completed, counts{TimedOut: 1})
 
-	w.create(Spec{ID: "forgotten"})
-	w.create(Spec{ID: "next", TimeoutSeconds: -1})
+	w.create(jobspec.Spec{ID: "forgotten"})
+	w.create(jobspec.Spec{ID: "next", TimeoutSeconds: -1})
 	w.call(startNext, lamp, "", "")
 	w.holds("next", "1 queued behind job forgotten; longest wait on d-0000, where that job has been IN_PROGRESS since 2027-01-04T13:21:00Z, times out at 2027-01-05T13:21:00Z")
 	w.pass(23 * time.Hour)
@@ -158,9 +159,9 @@ func TestTimers(t *testing.T) {
 
 func TestEachAgentHasAQueueOfItsOwn(t *testing.T) {
 	w := newWorld(t, 1)
-	w.create(Spec{ID: "stuck"})
+	w.create(jobspec.Spec{ID: "stuck"})
 	w.heard()
-	w.create(Spec{ID: "deploy", Namespace: "aws-gg-deployment"})
+	w.create(jobspec.Spec{ID: "deploy", Namespace: "aws-gg-deployment"})
 	w.hears("notify-namespace-aws-gg-deployment:Qdeploy notify-next-namespace-aws-gg-deployment:deploy")
 	for namespace, want := range map[string]string{"": "stuck", "aws-gg-deployment": "deploy"} {
 		a, err := w.Ask(t.Context(), executions.Request{Op: describe, Device: lamp, Job: "$next", Namespace: namespace})
@@ -176,7 +177,7 @@ func TestPlaceholdersAreReplacedInTheDocumentAlone(t *testing.T) {
 		return bytes.ReplaceAll(document, []byte("${link}"), []byte("for "+device))
 	}
 	for _, job := range []string{"a", "b"} {
-		w.create(Spec{ID: job, Targets: targets.Set{IDs: []string{lamp}}, Document: []byte(`{"url":"${link}"}`)})
+		w.create(jobspec.Spec{ID: job, Targets: targets.Set{IDs: []string{lamp}}, Document: []byte(`{"url":"${link}"}`)})
 	}
 	has(t, w.call(describe, lamp, "a", ""), `"jobDocument":{"url":"for d-0000"}`)
 	w.call(update, lamp, "b", `{"status":"IN_PROGRESS","statusDetails":{"url":"${link}"}}`)

@@ -63,7 +63,7 @@ type createJob struct {
 
 // Parse reads a job in JSON: a [Spec], or what CreateJob of AWS IoT Core takes. A document that is not nil is used in place of
 // that of the file. The notes name what has no meaning here. The job is not checked.
-func Parse(file, document []byte) (s Spec, notes []string, err error) {
+func Parse(file, document []byte) (s jobspec.Spec, notes []string, err error) {
 	file = bom.UTF8(file)
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(file, &members); err != nil {
@@ -110,18 +110,18 @@ func unreadable(file []byte, err error) error {
 	return fmt.Errorf("cannot parse job: %s: %w", text, device.ErrInvalid)
 }
 
-func (c *createJob) spec(p *jobspec.Problems) Spec {
+func (c *createJob) spec(p *jobspec.Problems) jobspec.Spec {
 	rollout, schedule := &c.JobExecutionsRolloutConfig, &c.SchedulingConfig
 	grows := &rollout.ExponentialRate
-	s := Spec{
+	s := jobspec.Spec{
 		ID: c.JobID, Description: c.Description, Namespace: c.NamespaceID, Continuous: c.TargetSelection == "CONTINUOUS",
 		TimeoutSeconds: 60 * min(c.TimeoutConfig.InProgressTimeoutInMinutes, jobspec.TimeoutMax),
-		Rate: Rate{
+		Rate: jobspec.Rate{
 			PerMinute: cmp.Or(rollout.MaximumPerMinute, 1000), // as there: the servers that devices load from may count on it
 			Base:      grows.BaseRatePerMinute, Factor: grows.IncrementFactor,
 			EveryNotified: grows.RateIncreaseCriteria.NumberOfNotifiedThings, EverySucceeded: grows.RateIncreaseCriteria.NumberOfSucceededThings,
 		},
-		Schedule: Schedule{Start: awsTime(p, "startTime", schedule.StartTime), End: awsTime(p, "endTime", schedule.EndTime)},
+		Schedule: jobspec.Schedule{Start: awsTime(p, "startTime", schedule.StartTime), End: awsTime(p, "endTime", schedule.EndTime)},
 	}
 	p.Unless(slices.Contains([]string{"", "SNAPSHOT", "CONTINUOUS"}, c.TargetSelection), "targetSelection must be SNAPSHOT or CONTINUOUS, not %.40q", c.TargetSelection)
 	for _, target := range c.Targets {
@@ -129,7 +129,7 @@ func (c *createJob) spec(p *jobspec.Problems) Spec {
 	}
 	for _, a := range c.AbortConfig.CriteriaList {
 		p.Unless(a.Action == "CANCEL", "the abort action must be CANCEL, not %.40q", a.Action)
-		s.Abort = append(s.Abort, Abort{Failure: a.FailureType, Percent: a.ThresholdPercentage, Executed: a.MinNumberOfExecutedThings})
+		s.Abort = append(s.Abort, jobspec.Abort{Failure: a.FailureType, Percent: a.ThresholdPercentage, Executed: a.MinNumberOfExecutedThings})
 	}
 	for _, r := range c.JobExecutionsRetryConfig.CriteriaList {
 		n := map[string]*int{"FAILED": &s.Retries.Failed, "TIMED_OUT": &s.Retries.TimedOut, "ALL": &s.Retries.All}[r.FailureType]
@@ -141,7 +141,7 @@ func (c *createJob) spec(p *jobspec.Problems) Spec {
 		s.Schedule.AtEnd = schedule.EndBehavior
 	}
 	for _, w := range schedule.MaintenanceWindows {
-		s.Schedule.Windows = append(s.Schedule.Windows, Window{Start: w.StartTime, Minutes: w.DurationInMinutes})
+		s.Schedule.Windows = append(s.Schedule.Windows, jobspec.Window{Start: w.StartTime, Minutes: w.DurationInMinutes})
 	}
 	return s
 }

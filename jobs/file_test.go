@@ -24,7 +24,7 @@ const awsFile = `{"jobId":"fw-12","targets":["arn:aws:iot:eu-west-1:1:thinggroup
 "schedulingConfig":{"startTime":"2027-01-01T03:00","endTime":"2027-01-07T03:00","endBehavior":"CANCEL",
 "maintenanceWindows":[{"startTime":"cron(0 3 ? * MON *)","durationInMinutes":60}]}}`
 
-func read(file string) (Spec, []string, error) {
+func read(file string) (jobspec.Spec, []string, error) {
 	s, notes, err := Parse([]byte(file), nil)
 	if err == nil {
 		err = s.Check()
@@ -33,12 +33,12 @@ func read(file string) (Spec, []string, error) {
 }
 
 func TestAFileForCreateJobIsReadWhole(t *testing.T) {
-	want := Spec{
+	want := jobspec.Spec{
 		ID: "fw-12", Description: "d", Targets: targets.Set{IDs: []string{"a:1"}, Groups: []string{"lamps"}}, Continuous: true, Namespace: "agent",
-		Document: []byte(`{"operation":"say \"hi\""}`), Rate: Rate{PerMinute: 900, Base: 50, Factor: 2, EveryNotified: 1000},
-		Abort: []Abort{{Failure: "FAILED", Percent: 10, Executed: 100}}, Retries: Retries{TimedOut: 3}, TimeoutSeconds: 3600,
-		Schedule: Schedule{
-			Start: time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC), End: time.Date(2027, 1, 7, 3, 0, 0, 0, time.UTC), AtEnd: "CANCEL", Windows: []Window{{Start: "cron(0 3 ? * MON *)", Minutes: 60}},
+		Document: []byte(`{"operation":"say \"hi\""}`), Rate: jobspec.Rate{PerMinute: 900, Base: 50, Factor: 2, EveryNotified: 1000},
+		Abort: []jobspec.Abort{{Failure: "FAILED", Percent: 10, Executed: 100}}, Retries: jobspec.Retries{TimedOut: 3}, TimeoutSeconds: 3600,
+		Schedule: jobspec.Schedule{
+			Start: time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC), End: time.Date(2027, 1, 7, 3, 0, 0, 0, time.UTC), AtEnd: "CANCEL", Windows: []jobspec.Window{{Start: "cron(0 3 ? * MON *)", Minutes: 60}},
 		},
 	}
 	powerShell, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(awsFile)
@@ -64,7 +64,7 @@ func TestWhatIsWrongWithAJobIsNamed(t *testing.T) {
 		{`"document":"{`, `"document":"[{`, "document is not valid JSON"},
 		{`"document":`, `"documentSource":"https://b.example/job.json","tags":`, "--document"},
 		{`{"what":`, `{"which":`, "has no what"},
-		{`say `, strings.Repeat("x", DocumentBytesMax), "the limit is 32768"},
+		{`say `, strings.Repeat("x", jobspec.DocumentBytesMax), "the limit is 32768"},
 		{`"numberOfRetries":3`, `"numberOfRetries":11`, "0 to 10"},
 		{`"thresholdPercentage":10`, `"thresholdPercentage":0`, "percentage above 0"},
 		{`2027-01-07T03:00`, `7.1.2027`, "endTime"},
@@ -110,7 +110,7 @@ func TestWindowsOpenAsTheirCronSays(t *testing.T) {
 		"31 11 * * MON-FRI":       "2027-01-04T12:00", // it is open
 		"30 11 * * MON-FRI":       "2027-01-05T11:30", // it has just closed
 	} {
-		s := Schedule{Windows: []Window{{Start: cron, Minutes: 30}}}
+		s := jobspec.Schedule{Windows: []jobspec.Window{{Start: cron, Minutes: 30}}}
 		var p jobspec.Problems
 		if s.Check(&p); len(p) > 0 || s.Next(now).Format("2006-01-02T15:04") != want {
 			t.Errorf("%s opens at %v, want %s; %v", cron, s.Next(now), want, p)

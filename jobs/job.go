@@ -12,6 +12,7 @@ import (
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // The statuses of a job: those of AWS IoT Core, and Paused.
@@ -40,11 +41,11 @@ func (r *record) status(now time.Time) string {
 	return InProgress
 }
 
-func (s *Service) describe(r *record, ts tallies) Job {
+func (s *Service) describe(r *record, ts tallies) jobspec.Job {
 	sum, now := ts.sum(len(s.shardsOf(r))), s.now()
-	j := Job{
+	j := jobspec.Job{
 		Spec: r.Spec, Named: r.Named, Status: r.status(now), Reason: r.Reason, Stage: r.Stage, CreatedAt: time.UnixMicro(r.Created).UTC(),
-		Progress: Progress{Counts: sum.Counts},
+		Progress: jobspec.Progress{Counts: sum.Counts},
 	}
 	j.StageReleased = sum.Resolved && (sum.Free == 0 || sum.Released >= r.limit(&sum))
 	j.StageOver = j.StageReleased && sum.Counts.Open() == sum.Free
@@ -97,18 +98,18 @@ func devices(n int) string {
 const shownMax = 1000
 
 // Get returns a job with its document, and says what it waits for.
-func (s *Service) Get(ctx context.Context, id string) (Job, error) {
+func (s *Service) Get(ctx context.Context, id string) (jobspec.Job, error) {
 	r, err := s.read(ctx, id)
 	if err != nil {
-		return Job{}, err
+		return jobspec.Job{}, err
 	}
 	all, err := s.tallies(ctx, r)
 	if err != nil {
-		return Job{}, err
+		return jobspec.Job{}, err
 	}
 	b, err := s.bulk(ctx, r)
 	if err != nil {
-		return Job{}, err
+		return jobspec.Job{}, err
 	}
 	j := s.describe(r, all[r.number])
 	if j.Document = b.Document; len(b.IDs) <= shownMax {
@@ -170,7 +171,7 @@ func sentence(w *executions.Wait) string {
 }
 
 // List returns the jobs behind an id, in the order of ids, without their documents and the ids among their targets.
-func (s *Service) List(ctx context.Context, after string, limit int) ([]Job, error) {
+func (s *Service) List(ctx context.Context, after string, limit int) ([]jobspec.Job, error) {
 	records, err := s.records(ctx, &catalog.Selection{After: after, Limit: limit})
 	if err != nil {
 		return nil, err
@@ -179,7 +180,7 @@ func (s *Service) List(ctx context.Context, after string, limit int) ([]Job, err
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Job, len(records))
+	out := make([]jobspec.Job, len(records))
 	for i, r := range records {
 		out[i] = s.describe(r, all[r.number])
 	}

@@ -13,6 +13,7 @@ import (
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -28,7 +29,7 @@ type record struct {
 
 // state is what is read and written in every step.
 type state struct {
-	Spec    Spec                // without what is in bulk
+	Spec    jobspec.Spec        // without what is in bulk
 	Sum     string              // of the whole spec as it was created
 	Named   int                 `json:",omitempty"` // ids among the targets
 	Shards  []telemetry.ShardID `json:",omitempty"` // that may have devices of it; none: all

@@ -11,6 +11,7 @@ import (
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,7 +19,7 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	w := newWorld(t, 3000)
 	w.set("pump", "model", "x1")
 	w.home(id(7)).find(id(7)).retired = true
-	w.create(Spec{ID: "a", Targets: targets.Set{IDs: []string{"typo", lamp}, Groups: []string{"all"}, Where: `attributes.model = "x1"`}})
+	w.create(jobspec.Spec{ID: "a", Targets: targets.Set{IDs: []string{"typo", lamp}, Groups: []string{"all"}, Where: `attributes.model = "x1"`}})
 	w.set("later", "model", "x1")
 	w.pass(time.Minute)
 	w.is("a", InProgress, counts{Queued: 3001})
@@ -36,14 +37,14 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	if !slices.IsSorted(all) || len(slices.Compact(all)) != 3001 {
 		t.Errorf("the pages have %d devices", len(all))
 	}
-	if j := w.create(Spec{ID: "none", Targets: targets.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no devices match the targets" {
+	if j := w.create(jobspec.Spec{ID: "none", Targets: targets.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no devices match the targets" {
 		t.Errorf("a job for nobody is %s: %s", j.Status, j.Reason)
 	}
 }
 
 func TestAContinuousJobFollowsItsTargets(t *testing.T) {
 	w := newWorld(t, 3)
-	w.create(Spec{ID: "a", Continuous: true})
+	w.create(jobspec.Spec{ID: "a", Continuous: true})
 	w.says("a", "IN_PROGRESS", id(1))
 	w.says("a", "SUCCEEDED", id(2))
 	for i := range 3 {
@@ -72,9 +73,9 @@ func TestAContinuousJobFollowsItsTargets(t *testing.T) {
 
 func TestTheRateIsKept(t *testing.T) {
 	w := newWorld(t, 1000)
-	w.create(Spec{ID: "slow", Rate: Rate{PerMinute: 1}})
-	w.create(Spec{ID: "steady", Rate: Rate{PerMinute: 100}})
-	w.create(Spec{ID: "grows", Rate: Rate{PerMinute: 240, Base: 60, Factor: 2, EveryNotified: 30}})
+	w.create(jobspec.Spec{ID: "slow", Rate: jobspec.Rate{PerMinute: 1}})
+	w.create(jobspec.Spec{ID: "steady", Rate: jobspec.Rate{PerMinute: 100}})
+	w.create(jobspec.Spec{ID: "grows", Rate: jobspec.Rate{PerMinute: 240, Base: 60, Factor: 2, EveryNotified: 30}})
 	for range 240 {
 		w.pass(250 * time.Millisecond)
 	}
@@ -94,13 +95,13 @@ func TestTheRateIsKept(t *testing.T) {
 	if got := w.job("steady").Progress.Queued; got > 104 {
 		t.Errorf("a pause has saved up the rate: %d", got)
 	}
-	w.ok(w.SetRate(t.Context(), "steady", Rate{}))
+	w.ok(w.SetRate(t.Context(), "steady", jobspec.Rate{}))
 	w.is("steady", InProgress, counts{Queued: 1000})
 }
 
 func TestStagesPauseAndCancel(t *testing.T) {
 	w, ctx := newWorld(t, 100), t.Context()
-	w.create(Spec{ID: "a", Stages: []Stage{{Devices: 2}, {Percent: 7}}})
+	w.create(jobspec.Spec{ID: "a", Stages: []jobspec.Stage{{Devices: 2}, {Percent: 7}}})
 	w.holds("a", "98 devices are waiting until the job is advanced from stage 1 of 2")
 	if w.job("a").StageOver {
 		t.Error("the stage is over at its beginning")
@@ -146,7 +147,7 @@ func TestStagesPauseAndCancel(t *testing.T) {
 
 func TestFailuresAbortAJobAfterTheirRetries(t *testing.T) {
 	w := newWorld(t, 30)
-	w.create(Spec{ID: "a", Abort: []Abort{{Failure: "FAILED", Percent: 20, Executed: 10}}, Retries: Retries{All: 1}, Stages: []Stage{{Devices: 20}}})
+	w.create(jobspec.Spec{ID: "a", Abort: []jobspec.Abort{{Failure: "FAILED", Percent: 20, Executed: 10}}, Retries: jobspec.Retries{All: 1}, Stages: []jobspec.Stage{{Devices: 20}}})
 	ids := w.with("a", executions.Queued)
 	w.says("a", "FAILED", ids[:2]...)
 	w.says("a", "SUCCEEDED", ids[2:10]...)
@@ -159,7 +160,7 @@ func TestFailuresAbortAJobAfterTheirRetries(t *testing.T) {
 	w.is("a", Canceled, counts{InProgress: 1, Succeeded: 8, Failed: 2, Canceled: 19})
 	has(t, w.job("a").Reason, "aborted: 2 of 10 executions ended as FAILED, and the limit is 20 %")
 	w.says("a", "FAILED", ids[10]) // and is not retried
-	w.create(Spec{ID: "again", After: &After{Job: "a", Failed: true}})
+	w.create(jobspec.Spec{ID: "again", After: &jobspec.After{Job: "a", Failed: true}})
 	if got := w.with("again", executions.Queued); !slices.Equal(got, []string{ids[0], ids[1], ids[10]}) {
 		t.Errorf("the job for those that failed is for %v", got)
 	}
@@ -171,7 +172,7 @@ func TestScheduleAndWindows(t *testing.T) {
 		"STOP_ROLLOUT": {Queued: 4, InProgress: 1, Canceled: 5}, "CANCEL": {InProgress: 1, Canceled: 9}, "FORCE_CANCEL": {Canceled: 10},
 	} {
 		now := w.time()
-		w.create(Spec{ID: atEnd, Stages: []Stage{{Devices: 5}}, Schedule: Schedule{Start: now.Add(time.Minute), End: now.Add(time.Hour), AtEnd: atEnd}})
+		w.create(jobspec.Spec{ID: atEnd, Stages: []jobspec.Stage{{Devices: 5}}, Schedule: jobspec.Schedule{Start: now.Add(time.Minute), End: now.Add(time.Hour), AtEnd: atEnd}})
 		w.is(atEnd, Scheduled, counts{Waiting: 10})
 		w.holds(atEnd, "10 devices are waiting for the start at")
 		w.pass(time.Minute)
@@ -180,7 +181,7 @@ func TestScheduleAndWindows(t *testing.T) {
 		w.is(atEnd, map[bool]string{true: InProgress, false: Canceled}[atEnd == "STOP_ROLLOUT"], want)
 		w.ok(w.Delete(t.Context(), atEnd, true))
 	}
-	w.create(Spec{ID: "night", Schedule: Schedule{Windows: []Window{{Start: "0 3 * * *", Minutes: 60}}, TimeZone: "Europe/Berlin"}})
+	w.create(jobspec.Spec{ID: "night", Schedule: jobspec.Schedule{Windows: []jobspec.Window{{Start: "0 3 * * *", Minutes: 60}}, TimeZone: "Europe/Berlin"}})
 	w.holds("night", "10 devices are waiting for the next window at 2027-01-05T03:00:00+01:00")
 	w.pass(11*time.Hour - time.Second)
 	w.is("night", InProgress, counts{Waiting: 10})
@@ -197,7 +198,7 @@ func TestSuccessCountsWhenItIsConfirmed(t *testing.T) {
 	for i, version := range []string{"1", "1", "1", "1", "1", "2"} {
 		w.set(id(i), "firmware", version)
 	}
-	w.create(Spec{ID: "a", Confirm: &Confirm{Attribute: "firmware", Value: "2"}, TimeoutSeconds: 600})
+	w.create(jobspec.Spec{ID: "a", Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "2"}, TimeoutSeconds: 600})
 	w.says("a", "SUCCEEDED", id(0), id(1))
 	w.says("a", "FAILED", id(3))
 	w.is("a", InProgress, counts{Queued: 2, Confirming: 2, Succeeded: 1, Failed: 1})
@@ -210,7 +211,7 @@ func TestSuccessCountsWhenItIsConfirmed(t *testing.T) {
 	w.ok(w.Cancel(t.Context(), "a", "", true))
 	w.is("a", Canceled, counts{Succeeded: 3, Failed: 1, TimedOut: 1, Canceled: 1})
 
-	w.create(Spec{ID: "back", After: &After{Job: "a", Before: new("1")}, Continuous: true, Confirm: &Confirm{Attribute: "firmware", Value: "1"}})
+	w.create(jobspec.Spec{ID: "back", After: &jobspec.After{Job: "a", Before: new("1")}, Continuous: true, Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "1"}})
 	w.set(id(4), "firmware", "2") // it had the job, and said nothing
 	w.pass(time.Second)
 	if got := w.with("back", executions.Queued); !slices.Equal(got, []string{id(0), id(1), id(2), id(4)}) {
@@ -233,14 +234,14 @@ func TestJobsAreCreatedOnceAndGoInTheEnd(t *testing.T) {
 		}
 		return woken
 	}
-	first := w.create(Spec{ID: "a"})
+	first := w.create(jobspec.Spec{ID: "a"})
 	w.says("a", "SUCCEEDED", lamp)
 	if !awake() {
 		t.Error("nobody rolls out")
 	}
 	w.pass(time.Second)
 	has(t, w.notices[len(w.notices)-1].Topic, "$aws/events/job/a/completed")
-	if again := w.create(Spec{ID: "a"}); again.CreatedAt != first.CreatedAt || again.Status != Completed || awake() {
+	if again := w.create(jobspec.Spec{ID: "a"}); again.CreatedAt != first.CreatedAt || again.Status != Completed || awake() {
 		t.Errorf("the same job again is %+v", again)
 	}
 	first.Description = "another"
@@ -261,7 +262,7 @@ func TestNoMoreAreReleasedThanAllowedWhateverIsLostOrLate(t *testing.T) {
 		w, rnd := newWorld(t, 200), rand.New(rand.NewPCG(seed, 1))
 		w.chance = rand.New(rand.NewPCG(seed, 2))
 		began := w.time()
-		w.create(Spec{ID: "a", Rate: Rate{PerMinute: 600}, Stages: []Stage{{Devices: 77}}})
+		w.create(jobspec.Spec{ID: "a", Rate: jobspec.Rate{PerMinute: 600}, Stages: []jobspec.Stage{{Devices: 77}}})
 		for range 100 {
 			switch rnd.IntN(8) {
 			case 0:

@@ -86,13 +86,13 @@ const (
 
 // Create makes a job, or finds it if there is one of the same spec. When it returns, the devices have it whose turn it is: so jobs
 // that are created one after another are queued in that order. One for more than orderedMax devices it waits for only some seconds.
-func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
+func (s *Service) Create(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error) {
 	if err := spec.Check(); err != nil {
-		return Job{}, err
+		return jobspec.Job{}, err
 	}
 	r, p, err := s.newRecord(&spec)
 	if err != nil {
-		return Job{}, err
+		return jobspec.Job{}, err
 	}
 	have, err := s.read(ctx, spec.ID)
 	if errors.Is(err, device.ErrNotFound) {
@@ -100,9 +100,9 @@ func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 	}
 	switch {
 	case err != nil:
-		return Job{}, err
+		return jobspec.Job{}, err
 	case have.Sum != r.Sum || have.Stop == executions.Delete:
-		return Job{}, fmt.Errorf("job %s: %w: choose another id, or delete that job", spec.ID, ErrExists)
+		return jobspec.Job{}, fmt.Errorf("job %s: %w: choose another id, or delete that job", spec.ID, ErrExists)
 	}
 	for {
 		began := time.Now()
@@ -112,12 +112,12 @@ func (s *Service) Create(ctx context.Context, spec Spec) (Job, error) {
 			return j, nil
 		}
 		if err != nil || time.Since(began) < hurryMax {
-			return Job{}, fmt.Errorf("job %s was created and will continue automatically: %w", spec.ID, cmp.Or(err, slow))
+			return jobspec.Job{}, fmt.Errorf("job %s was created and will continue automatically: %w", spec.ID, cmp.Or(err, slow))
 		}
 	}
 }
 
-func (s *Service) newRecord(spec *Spec) (*record, *catalog.Put, error) {
+func (s *Service) newRecord(spec *jobspec.Spec) (*record, *catalog.Put, error) {
 	whole, err := marshal(spec)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", device.ErrInvalid, err)
@@ -263,7 +263,7 @@ func (s *Service) Advance(ctx context.Context, id string, to int) error {
 }
 
 // SetRate replaces the rate of a rollout.
-func (s *Service) SetRate(ctx context.Context, id string, rate Rate) error {
+func (s *Service) SetRate(ctx context.Context, id string, rate jobspec.Rate) error {
 	var p jobspec.Problems
 	if rate.Check(&p); len(p) > 0 {
 		return p.Err()

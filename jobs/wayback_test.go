@@ -7,6 +7,7 @@ import (
 	"time"
 
 	executions "github.com/sluice-iot/sluice/device/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // halted has devices of version 1 that have done something with a job for version 2, and the job that leads back.
@@ -15,12 +16,12 @@ func halted(t *testing.T, devices int, do func(*world)) *world {
 	for i := range devices {
 		w.set(id(i), "firmware", "1")
 	}
-	w.create(Spec{ID: "two", Confirm: &Confirm{Attribute: "firmware", Value: "2"}})
+	w.create(jobspec.Spec{ID: "two", Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "2"}})
 	do(w)
 	w.ok(w.Cancel(t.Context(), "two", "", true))
-	w.create(Spec{
-		ID: "back", After: &After{Job: "two", Before: new("1")}, Continuous: true, Confirm: &Confirm{Attribute: "firmware", Value: "1"},
-		Retries: Retries{All: 2}, TimeoutSeconds: 600,
+	w.create(jobspec.Spec{
+		ID: "back", After: &jobspec.After{Job: "two", Before: new("1")}, Continuous: true, Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "1"},
+		Retries: jobspec.Retries{All: 2}, TimeoutSeconds: 600,
 	})
 	w.pass(time.Second)
 	return w
@@ -39,7 +40,7 @@ func installTwo(w *world) {
 }
 
 func (w *world) createThree() {
-	w.create(Spec{ID: "three", Confirm: &Confirm{Attribute: "firmware", Value: "3"}})
+	w.create(jobspec.Spec{ID: "three", Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "3"}})
 }
 
 func TestAWayBackLeavesAThirdVersionAlone(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -220,7 +221,7 @@ func (w *world) ok(err error) {
 }
 
 // create makes a job, for the group all unless it has other targets.
-func (w *world) create(spec Spec) Job {
+func (w *world) create(spec jobspec.Spec) jobspec.Job {
 	w.t.Helper()
 	if spec.Targets.Empty() && spec.After == nil {
 		spec.Targets.Groups = []string{"all"}
@@ -236,7 +237,7 @@ func (w *world) create(spec Spec) Job {
 	return j
 }
 
-func (w *world) job(id string) Job {
+func (w *world) job(id string) jobspec.Job {
 	w.t.Helper()
 	j, err := w.Get(w.t.Context(), id)
 	w.ok(err)

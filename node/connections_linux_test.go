@@ -18,8 +18,8 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/internal/lib/collector"
 )
@@ -118,7 +118,7 @@ func startMemFleet(b *testing.B, limit int) *memFleet {
 		b.Fatal(err)
 	}
 	f.until("the API", func() bool { _, err := f.api.Status(ctx); return err == nil })
-	if _, err := f.api.Init(ctx, api.InitRequest{Shards: 24, Replicas: 1}); err != nil {
+	if _, err := f.api.Init(ctx, v1.InitRequest{Shards: 24, Replicas: 1}); err != nil {
 		b.Fatal(err)
 	}
 	f.until("the broker", running.Load().serving.Load)

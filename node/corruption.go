@@ -9,12 +9,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/storage/fencing"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -34,7 +34,7 @@ const damagesKept = 32
 // node in it: a repaired node must not hide what its disk does.
 type damages struct {
 	mu    sync.Mutex
-	found []api.Damage // the latest
+	found []v1.Damage // the latest
 	count map[string]uint64
 }
 
@@ -45,14 +45,14 @@ func (d *damages) note(kind, what string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.count[kind]++
-	d.found = append(d.found, api.Damage{Time: api.Time(clock.Micros(time.Now())), Kind: kind, What: obs.OneLine(what)})
+	d.found = append(d.found, v1.Damage{Time: v1.Time(clock.Micros(time.Now())), Kind: kind, What: obs.OneLine(what)})
 	if over := len(d.found) - damagesKept; over > 0 {
 		d.found = slices.Delete(d.found, 0, over)
 	}
 }
 
 // list is what status shows.
-func (d *damages) list() []api.Damage {
+func (d *damages) list() []v1.Damage {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.found)
@@ -86,14 +86,14 @@ func (n *node) onCorruptSnapshot(err error) { n.sys.found.note(kindSnapshot, err
 // asides are the ranges of the embedded store whose files were set aside.
 type asides struct {
 	mu     sync.Mutex
-	ranges map[telemetry.ShardID][]parquet.Range
+	ranges map[telemetry.ShardID][]store.Range
 }
 
-func (a *asides) add(id telemetry.ShardID, r parquet.Range) {
+func (a *asides) add(id telemetry.ShardID, r store.Range) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ranges == nil {
-		a.ranges = map[telemetry.ShardID][]parquet.Range{}
+		a.ranges = map[telemetry.ShardID][]store.Range{}
 	}
 	a.ranges[id] = append(a.ranges[id], r)
 }
@@ -106,13 +106,13 @@ func (a *asides) forget(id telemetry.ShardID) {
 }
 
 // left lists how many files each shard still lacks, and forgets the others.
-func (a *asides) left(missing func(id telemetry.ShardID, upTo uint64) []parquet.Range) map[telemetry.ShardID]int {
+func (a *asides) left(missing func(id telemetry.ShardID, upTo uint64) []store.Range) map[telemetry.ShardID]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	out := map[telemetry.ShardID]int{}
 	for id, ranges := range a.ranges {
-		ranges = slices.DeleteFunc(ranges, func(r parquet.Range) bool {
-			return !slices.ContainsFunc(missing(id, r.To), func(m parquet.Range) bool { return m.From < r.To && r.From < m.To })
+		ranges = slices.DeleteFunc(ranges, func(r store.Range) bool {
+			return !slices.ContainsFunc(missing(id, r.To), func(m store.Range) bool { return m.From < r.To && r.From < m.To })
 		})
 		if a.ranges[id] = ranges; len(ranges) == 0 {
 			delete(a.ranges, id)
@@ -124,7 +124,7 @@ func (a *asides) left(missing func(id telemetry.ShardID, upTo uint64) []parquet.
 }
 
 // onCorruptSegment hears of a file of the embedded store that was set aside.
-func (n *node) onCorruptSegment(id telemetry.ShardID, r parquet.Range, why error) {
+func (n *node) onCorruptSegment(id telemetry.ShardID, r store.Range, why error) {
 	n.asides.add(id, r)
 	n.sys.found.note(kindSegment, fmt.Sprintf("segment %v of shard %d: %v", r, id, why))
 	if n.host != nil { // the store is opened before

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -36,7 +37,7 @@ func (n *node) keepRows(id telemetry.ShardID, dir string) error {
 	return nil
 }
 
-func (n *node) copySegment(seg parquet.Segment, path string) error {
+func (n *node) copySegment(seg store.Segment, path string) error {
 	in, _, err := n.stores.files.Open(seg.Shard, seg.From, seg.To)
 	if err != nil {
 		return err

@@ -13,7 +13,9 @@ import (
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/firmware/hawkbit"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/firmware/stream"
 	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/control/health"
@@ -39,7 +41,7 @@ func (n *node) firmwareSettings() []settings.Kind {
 	return []settings.Kind{
 		{Name: firmware.KeysKind, Max: firmware.KeysMax, BytesMax: 1 << 10, Check: firmware.CheckKey, Use: func(texts map[string]string) error { return u.library.UseKeys(texts) }},
 		{Name: firmware.ArtefactsKind, Max: firmware.ArtefactsMax, BytesMax: firmware.ArtefactBytesMax, Check: firmware.CheckArtefact, Use: func(texts map[string]string) error { return u.library.UseArtefacts(texts) }},
-		{Name: rollout.Kind, Max: rollout.RecordsMax, BytesMax: rollout.RecordBytesMax, Check: rollout.Check, Use: func(texts map[string]string) error { return u.rollouts.Use(texts) }},
+		{Name: rolloutspec.Kind, Max: rolloutspec.RecordsMax, BytesMax: rolloutspec.RecordBytesMax, Check: rollout.Check, Use: func(texts map[string]string) error { return u.rollouts.Use(texts) }},
 	}
 }
 
@@ -125,7 +127,7 @@ func (n *node) firmwareRoom(size int64) error {
 	if n.sys.disk != nil || free < 0 || free-size >= all/100*firmwareFreePercent {
 		return nil
 	}
-	return firmware.Errorf(firmware.ErrConflict, "node %s has %d MiB free, and another %d MiB would leave less than the %d %% of its disk reserved for telemetry: delete firmware or free some space",
+	return manifest.Errorf(manifest.ErrConflict, "node %s has %d MiB free, and another %d MiB would leave less than the %d %% of its disk reserved for telemetry: delete firmware or free some space",
 		n.identity.Node(), free>>20, (size+1<<20-1)>>20, firmwareFreePercent)
 }
 
@@ -138,11 +140,11 @@ type firmwareDocuments struct {
 // Change implements firmware.Documents.
 func (d firmwareDocuments) Change(ctx context.Context, kind, name string, edit func(string) (string, error)) error {
 	if st := d.n.meta.State(); st.Initialized() && st.Feature < feature.Management {
-		return firmware.Errorf(firmware.ErrConflict, "%v", feature.Require(st.Feature, feature.Management, "firmware"))
+		return manifest.Errorf(manifest.ErrConflict, "%v", feature.Require(st.Feature, feature.Management, "firmware"))
 	}
 	err := d.Settings.Change(ctx, kind, name, edit)
 	if errors.As(err, new(*settings.InvalidError)) {
-		return firmware.Errorf(device.ErrInvalid, "%v", err)
+		return manifest.Errorf(device.ErrInvalid, "%v", err)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // firmwareFleet implements firmware.Fleet.
@@ -33,6 +34,6 @@ func (f firmwareFleet) Profile(ctx context.Context, id string) (firmware.Profile
 	return p, err
 }
 
-func (f firmwareFleet) Installs(job string) (*firmware.Artefact, string) {
+func (f firmwareFleet) Installs(job string) (*manifest.Artefact, string) {
 	return f.n.updates.rollouts.Installs(job)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/control/guard"
@@ -58,7 +59,7 @@ func (n *node) view(ctx context.Context) (*guard.View, error) {
 		}
 		v.Present[node.ID] = true // gossip suspects busy nodes, and it is busy clusters that are scaled
 		for i := range replicas {
-			if r := &replicas[i]; r.Role != api.RoleNonvoter {
+			if r := &replicas[i]; r.Role != v1.RoleNonvoter {
 				v.Voting[r.Shard] = append(v.Voting[r.Shard], node.ID)
 			}
 		}
@@ -122,9 +123,9 @@ func (n *node) health(ctx context.Context) rebalance.Health {
 	for _, sh := range backend.View(st, views) {
 		h := out[sh.ID]
 		h.Led = sh.Leader != ""
-		h.Whole = h.Led && !slices.ContainsFunc(sh.Replicas, func(r api.Replica) bool {
+		h.Whole = h.Led && !slices.ContainsFunc(sh.Replicas, func(r v1.Replica) bool {
 			_, known := st.Nodes[r.Node]
-			return known && r.Role == api.RoleNonvoter && st.Moves[sh.ID].To != r.Node
+			return known && r.Role == v1.RoleNonvoter && st.Moves[sh.ID].To != r.Node
 		})
 		out[sh.ID] = h
 	}

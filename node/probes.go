@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -46,7 +46,7 @@ func (p *probes) Started(ctx context.Context) error {
 		return fmt.Errorf("query the leaders' log positions: %w", err)
 	}
 	st := p.meta.State()
-	mine := slices.DeleteFunc(backend.View(st, views), func(s api.Shard) bool { return !st.Table[s.ID].Has(p.identity.Node()) })
+	mine := slices.DeleteFunc(backend.View(st, views), func(s v1.Shard) bool { return !st.Table[s.ID].Has(p.identity.Node()) })
 	// A shard that stays without a leader must not keep the node from serving the others for ever.
 	patient := time.Since(*p.joined.Load()) < startingMax
 	if err := p.goals.reached(mine, views[p.identity.Peer()], patient); err != nil {
@@ -60,7 +60,7 @@ func (p *probes) Started(ctx context.Context) error {
 type goals map[telemetry.ShardID]uint64
 
 // reached is nil when the replicas vote, and have applied their goals.
-func (g *goals) reached(shards []api.Shard, replicas []rpc.ReplicaStatus, waitForLeaders bool) error {
+func (g *goals) reached(shards []v1.Shard, replicas []rpc.ReplicaStatus, waitForLeaders bool) error {
 	if *g == nil {
 		*g = goals{}
 	}
@@ -75,7 +75,7 @@ func (g *goals) reached(shards []api.Shard, replicas []rpc.ReplicaStatus, waitFo
 		switch {
 		case !known:
 			leaderless++
-		case i < 0 || replicas[i].Role == api.RoleNonvoter:
+		case i < 0 || replicas[i].Role == v1.RoleNonvoter:
 			building++
 		case replicas[i].Applied < goal:
 			behind++

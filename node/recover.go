@@ -18,9 +18,9 @@ import (
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/bucket"
-	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -47,7 +47,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.log.Close()) }()
-	n.stores, err = openStores(logger, n.registry, cfg, n.identity, &system{store: agreement.Alone()}, nil, func(telemetry.ShardID, parquet.Range, error) {}, n.fail)
+	n.stores, err = openStores(logger, n.registry, cfg, n.identity, &system{store: agreement.Alone()}, nil, func(telemetry.ShardID, store.Range, error) {}, n.fail)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/repair"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -41,7 +42,7 @@ type stores struct {
 // reached is no error: intake goes on, the backlog shows. fail gets the error after which nobody
 // knows what the disk holds.
 func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *cluster.Identity, sys *system, shortestRule func() time.Duration,
-	corrupt func(telemetry.ShardID, parquet.Range, error), fail func(error),
+	corrupt func(telemetry.ShardID, store.Range, error), fail func(error),
 ) (stores, error) {
 	inForce := limits.NewKeeper(limits.Values{Readings: cfg.Store.Retention, Aggregates: cfg.Store.AggregateRetention, Minutes: cfg.Store.MinuteRetention})
 	choice := sys.store

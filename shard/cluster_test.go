@@ -381,8 +381,8 @@ func (n *testNode) fetch(ctx context.Context) {
 	})
 }
 
-func (n *testNode) copySegments(ctx context.Context, id telemetry.ShardID, from *parquet.Store, r parquet.Range) {
-	_ = from.Export(ctx, id, r, func(seg parquet.Segment, body io.Reader) error { // fails while that node is down
+func (n *testNode) copySegments(ctx context.Context, id telemetry.ShardID, from *parquet.Store, r store.Range) {
+	_ = from.Export(ctx, id, r, func(seg store.Segment, body io.Reader) error { // fails while that node is down
 		err := n.files.Install(ctx, seg, body)
 		if err == nil {
 			n.host.Fetched(1)

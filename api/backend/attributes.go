@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -18,9 +19,9 @@ type register interface {
 }
 
 // Attributes implements api.Attributes.
-func (b *Backend) Attributes(ctx context.Context, id string) (api.DeviceAttributes, error) {
+func (b *Backend) Attributes(ctx context.Context, id string) (v1.DeviceAttributes, error) {
 	a, err := b.Shards.Attributes(ctx, id)
-	return api.DeviceAttributes{Revision: a.Revision, Attributes: texts(a.Attributes)}, err
+	return v1.DeviceAttributes{Revision: a.Revision, Attributes: texts(a.Attributes)}, err
 }
 
 func texts(list []telemetry.Attribute) map[string]string {
@@ -39,7 +40,7 @@ func (b *Backend) PutAttributes(ctx context.Context, put api.AttributesPut) (rev
 	}
 	res, err := b.Shards.PutAttributes(ctx, put.Key, p)
 	if err == nil && res.Status == attributes.Mismatch {
-		err = fmt.Errorf("attributes of device %q do not match the precondition (revision %d): %w", put.Device, res.Revision, api.ErrPrecondition)
+		err = fmt.Errorf("attributes of device %q do not match the precondition (revision %d): %w", put.Device, res.Revision, v1.ErrPrecondition)
 	}
 	if err != nil {
 		return 0, false, err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -60,7 +61,7 @@ func (b *Backend) askAudit(ctx context.Context, question []byte) ([]byte, error)
 }
 
 // AuditLines implements api.AuditLog.
-func (b *Backend) AuditLines(ctx context.Context, s audit.Selection, each func([]byte) error) error {
+func (b *Backend) AuditLines(ctx context.Context, s chain.Selection, each func([]byte) error) error {
 	return audit.Read(ctx, b.askAudit, s, each)
 }
 
@@ -68,7 +69,7 @@ func (b *Backend) AuditLines(ctx context.Context, s audit.Selection, each func([
 const checkMax = 30 * time.Second
 
 // VerifyAudit implements api.AuditLog.
-func (b *Backend) VerifyAudit(ctx context.Context, upTo audit.Position) (out api.AuditCheck, err error) {
+func (b *Backend) VerifyAudit(ctx context.Context, upTo chain.Position) (out v1.AuditCheck, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkMax)
 	defer cancel()
 	answer, err := b.askAudit(ctx, chain.AskVerify(upTo))
@@ -84,7 +85,7 @@ func (b *Backend) VerifyAudit(ctx context.Context, upTo audit.Position) (out api
 	}
 	for _, a := range extents.AskAll(ctx, b.Nodes, b.Meta.Peers(), at) {
 		node, _, _ := cluster.SplitPeer(a.Peer) // a registered one
-		r := api.AuditReplica{Node: node}
+		r := v1.AuditReplica{Node: node}
 		for behind(a.Value, at) && a.Err == nil && ctx.Err() == nil { // it applies the last entries soon
 			select {
 			case <-ctx.Done():
@@ -119,14 +120,14 @@ func behind(list []chain.Extent, at map[string]uint64) bool {
 }
 
 // AuditLimits implements api.AuditLog.
-func (b *Backend) AuditLimits(ctx context.Context) (out api.AuditLimits, err error) {
+func (b *Backend) AuditLimits(ctx context.Context) (out v1.AuditLimits, err error) {
 	answer, err := b.askAudit(ctx, chain.AskLimits())
 	if err != nil {
 		return out, err
 	}
 	var l chain.Limits
 	err = json.Unmarshal(answer, &l)
-	return api.AuditLimits{MiB: l.Bytes >> 20, Age: strconv.FormatFloat(l.Age.Hours()/24, 'f', -1, 64) + "d"}, err
+	return v1.AuditLimits{MiB: l.Bytes >> 20, Age: strconv.FormatFloat(l.Age.Hours()/24, 'f', -1, 64) + "d"}, err
 }
 
 // What limits may be: nobody sweeps the log by a slip of the hand.
@@ -137,13 +138,13 @@ const (
 )
 
 // SetAuditLimits implements api.AuditLog.
-func (b *Backend) SetAuditLimits(ctx context.Context, l api.AuditLimits) error {
+func (b *Backend) SetAuditLimits(ctx context.Context, l v1.AuditLimits) error {
 	age, err := duration.Parse(l.Age)
 	if err != nil || age < auditAgeMin || age > auditAgeMax {
-		return fmt.Errorf("invalid age %q: use 7d to 3660d: %w", l.Age, api.ErrInvalid)
+		return fmt.Errorf("invalid age %q: use 7d to 3660d: %w", l.Age, v1.ErrInvalid)
 	}
 	if l.MiB < 1 || l.MiB > auditMiBMax {
-		return fmt.Errorf("invalid mib %d: use 1 to %d: %w", l.MiB, auditMiBMax, api.ErrInvalid)
+		return fmt.Errorf("invalid mib %d: use 1 to %d: %w", l.MiB, auditMiBMax, v1.ErrInvalid)
 	}
 	home, err := b.auditHome()
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -18,23 +18,23 @@ import (
 )
 
 // Authority implements api.Authority.
-func (b *Backend) Authority(context.Context) (out api.AuthorityInfo, err error) {
+func (b *Backend) Authority(context.Context) (out v1.AuthorityInfo, err error) {
 	a, err := b.Deps.Authority.Authority()
 	if err != nil {
-		return out, kindError{err, api.ErrNotFound}
+		return out, kindError{err, v1.ErrNotFound}
 	}
-	describe := func(issuers []authority.Issuer) (out []api.Issuer) {
+	describe := func(issuers []authority.Issuer) (out []v1.Issuer) {
 		for _, i := range issuers {
-			out = append(out, api.Issuer{Name: i.Name, Expires: api.Time(i.Expires.UnixMicro()), Certificate: string(i.Certificate)})
+			out = append(out, v1.Issuer{Name: i.Name, Expires: v1.Time(i.Expires.UnixMicro()), Certificate: string(i.Certificate)})
 		}
 		return out
 	}
 	nodes, devices := a.Issuers()
-	return api.AuthorityInfo{Nodes: describe(nodes), Devices: describe(devices)}, nil
+	return v1.AuthorityInfo{Nodes: describe(nodes), Devices: describe(devices)}, nil
 }
 
 // CreateAuthority implements api.Authority.
-func (b *Backend) CreateAuthority(ctx context.Context, req api.AuthorityRequest) error {
+func (b *Backend) CreateAuthority(ctx context.Context, req v1.AuthorityRequest) error {
 	a, err := newAuthority(&req)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (b *Backend) CreateAuthority(ctx context.Context, req api.AuthorityRequest)
 	}
 	err = b.Documents.Change(ctx, authority.Kind, authority.Kind, func(old string) (string, error) {
 		if old != "" {
-			return "", fmt.Errorf("the cluster already has a CA whose certificates are in use: rotate it with sluice cert authority replace: %w", api.ErrConflict)
+			return "", fmt.Errorf("the cluster already has a CA whose certificates are in use: rotate it with sluice cert authority replace: %w", v1.ErrConflict)
 		}
 		return text, nil
 	})
@@ -55,8 +55,8 @@ func (b *Backend) CreateAuthority(ctx context.Context, req api.AuthorityRequest)
 	return b.inForce(ctx, authority.Kind)
 }
 
-func newAuthority(req *api.AuthorityRequest) (*authority.Authority, error) {
-	own := func(o *api.OwnAuthority) *authority.Own {
+func newAuthority(req *v1.AuthorityRequest) (*authority.Authority, error) {
+	own := func(o *v1.OwnAuthority) *authority.Own {
 		if o == nil {
 			return nil
 		}
@@ -64,13 +64,13 @@ func newAuthority(req *api.AuthorityRequest) (*authority.Authority, error) {
 	}
 	a, err := authority.NewWith(clock.Now(), own(req.Nodes), own(req.Devices))
 	if err != nil {
-		return nil, kindError{err, api.ErrInvalid}
+		return nil, kindError{err, v1.ErrInvalid}
 	}
 	return a, nil
 }
 
 // ReplaceAuthority implements api.Authority.
-func (b *Backend) ReplaceAuthority(ctx context.Context, req api.ReplacementRequest) error {
+func (b *Backend) ReplaceAuthority(ctx context.Context, req v1.ReplacementRequest) error {
 	var next *authority.Authority
 	step := authority.Step(req.Step)
 	if step == authority.Begin {
@@ -79,7 +79,7 @@ func (b *Backend) ReplaceAuthority(ctx context.Context, req api.ReplacementReque
 			return err
 		}
 	} else if away := b.away(); len(away) > 0 {
-		return fmt.Errorf("%s would no longer trust the other nodes when it returns: start it first, or evict it: %w", strings.Join(away, ", "), api.ErrConflict)
+		return fmt.Errorf("%s would no longer trust the other nodes when it returns: start it first, or evict it: %w", strings.Join(away, ", "), v1.ErrConflict)
 	}
 	err := b.Documents.Change(ctx, authority.Kind, authority.Kind, func(old string) (string, error) {
 		now, err := b.Deps.Authority.Open(old)
@@ -87,7 +87,7 @@ func (b *Backend) ReplaceAuthority(ctx context.Context, req api.ReplacementReque
 			now, err = now.Replace(step, next)
 		}
 		if err != nil {
-			return "", kindError{err, api.ErrConflict}
+			return "", kindError{err, v1.ErrConflict}
 		}
 		return b.Deps.Authority.Seal(now)
 	})
@@ -117,34 +117,34 @@ func (b *Backend) away() (out []string) {
 }
 
 // Invite implements api.Authority.
-func (b *Backend) Invite(ctx context.Context, req api.InvitationRequest) (out api.Invitation, err error) {
+func (b *Backend) Invite(ctx context.Context, req v1.InvitationRequest) (out v1.Invitation, err error) {
 	a, err := b.Deps.Authority.Authority()
 	if err == nil {
 		err = b.Admits()
 	}
 	if err != nil {
-		return out, kindError{err, api.ErrConflict}
+		return out, kindError{err, v1.ErrConflict}
 	}
 	if _, ok := b.Meta.State().Nodes[req.Node]; ok {
-		return out, fmt.Errorf("%s is already a node of this cluster: choose another id, or evict it first: %w", req.Node, api.ErrInvalid)
+		return out, fmt.Errorf("%s is already a node of this cluster: choose another id, or evict it first: %w", req.Node, v1.ErrInvalid)
 	}
 	life, err := duration.Parse(req.Expires)
 	if err != nil {
-		return out, fmt.Errorf("invalid expires %q: use a duration such as 1h or 2d: %w", req.Expires, api.ErrInvalid)
+		return out, fmt.Errorf("invalid expires %q: use a duration such as 1h or 2d: %w", req.Expires, v1.ErrInvalid)
 	}
 	addresses := joinAddresses(b.Members(), b.Meta.State())
 	if len(addresses) == 0 {
-		return out, fmt.Errorf("no live nodes are known yet: retry in a few seconds: %w", api.ErrUnavailable)
+		return out, fmt.Errorf("no live nodes are known yet: retry in a few seconds: %w", v1.ErrUnavailable)
 	}
 	secret, edit, err := nodecert.Invite(req.Node, life, clock.Now())
 	if err != nil {
-		return out, kindError{err, api.ErrInvalid}
+		return out, kindError{err, v1.ErrInvalid}
 	}
 	if err := b.Documents.Change(ctx, nodecert.Kind, nodecert.Kind, edit); err != nil {
 		return out, refused(err)
 	}
 	t := nodecert.Token{Node: req.Node, Addresses: addresses, Authority: nodecert.Fingerprint(a), Secret: secret}
-	return api.Invitation{Token: t.String()}, nil
+	return v1.Invitation{Token: t.String()}, nil
 }
 
 // joinAddresses are where a new machine can show its token. The registry says who belongs to the cluster: gossip tells

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -98,7 +99,7 @@ type Deps struct {
 	Report    func() Report // of this node
 	Ready     func() error  // see api.Cluster
 	NoQuorum  func() string // see health.Cluster
-	Init      func(context.Context, api.InitRequest) error
+	Init      func(context.Context, v1.InitRequest) error
 	Documents *settings.Settings                        // of the cluster
 	Decide    func(context.Context, meta.Command) error // commits what an operator wants, or says why not, in the errors of package api
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -99,9 +100,9 @@ func (c *trio) Status(context.Context, bool) (map[string][]rpc.ReplicaStatus, er
 	out := map[string][]rpc.ReplicaStatus{}
 	for peer, n := range c.nodes {
 		for id, p := range c.state.Table {
-			if r := (rpc.ReplicaStatus{Shard: telemetry.ShardID(id), Role: api.RoleVoter, Committed: 100, Applied: 90}); n.handlers != nil {
+			if r := (rpc.ReplicaStatus{Shard: telemetry.ShardID(id), Role: v1.RoleVoter, Committed: 100, Applied: 90}); n.handlers != nil {
 				if p.Preferred == n.Node {
-					r.Role, r.Applied = api.RoleLeader, 100
+					r.Role, r.Applied = v1.RoleLeader, 100
 				}
 				out[peer] = append(out[peer], r)
 			}
@@ -147,7 +148,7 @@ func (t transport) Call(_ context.Context, peer string, kind mux.Kind, _ uint32,
 
 func TestStatusHasWhatEveryNodeSaysOfItself(t *testing.T) {
 	c := open(t)
-	c.node(1).report = Report{Alarms: []string{"node n1: its disk is nearly full"}, Damages: []api.Damage{{Kind: "log", What: "segment 7"}}}
+	c.node(1).report = Report{Alarms: []string{"node n1: its disk is nearly full"}, Damages: []v1.Damage{{Kind: "log", What: "segment 7"}}}
 	c.node(2).handlers = nil
 	s, err := c.node(0).Status(t.Context())
 	if err != nil {
@@ -156,10 +157,10 @@ func TestStatusHasWhatEveryNodeSaysOfItself(t *testing.T) {
 	if got := strings.Join(s.Alarms, "\n"); !strings.Contains(got, "node n2 (zone c) is dead") || !strings.Contains(got, "nearly full") {
 		t.Errorf("alarms %q", s.Alarms)
 	}
-	if n := s.Nodes[1]; len(n.Damages) != 1 || n.Backlog == nil || n.Version != "1.0" || n.State != api.NodeAlive {
+	if n := s.Nodes[1]; len(n.Damages) != 1 || n.Backlog == nil || n.Version != "1.0" || n.State != v1.NodeAlive {
 		t.Errorf("n1 is %+v", n)
 	}
-	if n := s.Nodes[2]; n.Backlog != nil || n.Lag != nil || n.State != api.NodeDead {
+	if n := s.Nodes[2]; n.Backlog != nil || n.Lag != nil || n.State != v1.NodeDead {
 		t.Errorf("n2, which is away, is %+v", n)
 	}
 	for _, sh := range s.Shards {
@@ -174,7 +175,7 @@ func TestLogLevelsAreThoseOfEveryNode(t *testing.T) {
 	c := open(t)
 	c.node(1).Log = nil
 	c.node(2).handlers = nil
-	got, err := c.node(0).LogLevels(t.Context(), &api.LogChange{Level: "warn", For: "1d"})
+	got, err := c.node(0).LogLevels(t.Context(), &v1.LogChange{Level: "warn", For: "1d"})
 	if err != nil || len(got) != 3 {
 		t.Fatalf("%+v, %v", got, err)
 	}
@@ -186,8 +187,8 @@ func TestLogLevelsAreThoseOfEveryNode(t *testing.T) {
 			t.Errorf("n%d has the error %q, want %q", i, got[i].Error, want)
 		}
 	}
-	for _, bad := range []api.LogChange{{Level: "loud"}, {Level: "info", For: "31d"}, {Level: "info", Nodes: []telemetry.NodeID{"n9"}}} {
-		if _, err := c.node(0).LogLevels(t.Context(), &bad); !errors.Is(err, api.ErrInvalid) {
+	for _, bad := range []v1.LogChange{{Level: "loud"}, {Level: "info", For: "31d"}, {Level: "info", Nodes: []telemetry.NodeID{"n9"}}} {
+		if _, err := c.node(0).LogLevels(t.Context(), &bad); !errors.Is(err, v1.ErrInvalid) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
@@ -216,7 +217,7 @@ func TestAClientIsDescribedAndDisconnectedByItsNode(t *testing.T) {
 	if err != nil || got.Node != "n1" || got.Address != "10.1.2.3:50123" || got.Lost == nil || *got.Lost != 6 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	if _, err := c.node(0).Client(t.Context(), "fan"); !errors.Is(err, api.ErrNotFound) {
+	if _, err := c.node(0).Client(t.Context(), "fan"); !errors.Is(err, v1.ErrNotFound) {
 		t.Errorf("a client without a session: %v", err)
 	}
 	if was, err := c.node(0).Disconnect(t.Context(), "pump", false); !was || err != nil {
@@ -225,7 +226,7 @@ func TestAClientIsDescribedAndDisconnectedByItsNode(t *testing.T) {
 	if len(at.ended) != 1 || at.ended[0] != (session.Ref{Client: "pump", Epoch: 5}) {
 		t.Errorf("its node was told %v", at.ended)
 	}
-	if _, err := c.node(2).Disconnect(t.Context(), "pump", false); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := c.node(2).Disconnect(t.Context(), "pump", false); !errors.Is(err, v1.ErrUnavailable) {
 		t.Errorf("by a node without MQTT: %v", err)
 	}
 }
@@ -287,7 +288,7 @@ func TestAMessageLeavesTheQuarantineOnlyWhenItIsStored(t *testing.T) {
 		t.Errorf("applied: %+v, %d are left", got, len(c.quarantine))
 	}
 	for _, id := range []string{"1-7", "7", "x-y"} {
-		if err := b.DropQuarantine(t.Context(), id); !errors.Is(err, api.ErrNotFound) {
+		if err := b.DropQuarantine(t.Context(), id); !errors.Is(err, v1.ErrNotFound) {
 			t.Errorf("drop %s: %v", id, err)
 		}
 	}

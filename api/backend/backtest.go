@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/ability"
@@ -41,12 +40,12 @@ func (b *Backend) TestRule(ctx context.Context, req v1.RuleTestRequest) (v1.Back
 func (b *Backend) backtest(ctx context.Context, r *rules.Rule, from, to *v1.Time) (out v1.Backtest, err error) {
 	if r.Polled() {
 		return out, kindError{errors.New("of the health fields, only battery and signal have a history to test: " +
-			"sluice device health --where lists the devices that match now"), api.ErrInvalid}
+			"sluice device health --where lists the devices that match now"), v1.ErrInvalid}
 	}
-	out.To = *cmp.Or(to, new(api.Time(clock.Micros(time.Now()))))
-	out.From = *cmp.Or(from, new(out.To-api.Time(backtestPeriod.Microseconds())))
+	out.To = *cmp.Or(to, new(v1.Time(clock.Micros(time.Now()))))
+	out.From = *cmp.Or(from, new(out.To-v1.Time(backtestPeriod.Microseconds())))
 	if out.From >= out.To {
-		return out, kindError{fmt.Errorf("from (%v) must be before to (%v)", out.From, out.To), api.ErrInvalid}
+		return out, kindError{fmt.Errorf("from (%v) must be before to (%v)", out.From, out.To), v1.ErrInvalid}
 	}
 	survey, err := b.survey(ctx, r)
 	if err != nil {
@@ -70,25 +69,25 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 	result, err := b.replayOnShards(limited, request)
 	if errors.Is(err, errors.ErrUnsupported) {
 		if len(survey.Devices) > rules.SurveyDevicesMax {
-			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), api.ErrInvalid}
+			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), v1.ErrInvalid}
 		}
 		slices.Sort(survey.Devices)
 		result, err = r.Backtest(limited, devicescan.Source(b.Shards.Readings), r.TargetsOf(slices.Compact(survey.Devices)), request)
 	}
 	if err != nil && ctx.Err() == nil && limited.Err() != nil {
-		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), api.ErrInvalid}
+		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), v1.ErrInvalid}
 	}
 	out.Devices, out.FiringDevices = result.Devices, result.FiringDevices
 	out.Readings, out.Total = result.Readings, result.Total
 	out.NoData = result.NoData
 	if result.Expired != 0 {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("readings up to %v have expired and were not tested: start later", api.Time(result.Expired)))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("readings up to %v have expired and were not tested: start later", v1.Time(result.Expired)))
 	}
 	for _, a := range result.Alerts {
 		out.Alerts = append(out.Alerts, v1.BacktestAlert{
 			DeviceID: a.Device, Sensor: a.Sensor, Detail: a.Detail,
-			Opened: api.Time(a.Opened), Closed: (*api.Time)(a.Closed),
-			Value: (*api.Float)(a.Value), Threshold: (*api.Float)(a.Threshold),
+			Opened: v1.Time(a.Opened), Closed: (*v1.Time)(a.Closed),
+			Value: (*v1.Float)(a.Value), Threshold: (*v1.Float)(a.Threshold),
 		})
 	}
 	return err

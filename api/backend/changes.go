@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
@@ -23,31 +23,31 @@ var leased = []guard.Kind{guard.Pause, guard.Upgrade, guard.Backup, guard.Restor
 
 func leasedKind(name string) (guard.Kind, error) {
 	if !slices.Contains(leased, guard.Kind(name)) {
-		return "", fmt.Errorf("cannot begin or end a change of kind %q: use one of %v: %w", name, leased, api.ErrInvalid)
+		return "", fmt.Errorf("cannot begin or end a change of kind %q: use one of %v: %w", name, leased, v1.ErrInvalid)
 	}
 	return guard.Kind(name), nil
 }
 
 // Changes implements api.Scaling.
-func (b *Backend) Changes(ctx context.Context) (out []api.Change, err error) {
+func (b *Backend) Changes(ctx context.Context) (out []v1.Change, err error) {
 	v, err := b.Guard.View(ctx)
 	if err != nil {
 		return nil, err
 	}
-	moment := func(t time.Time) *api.Time {
+	moment := func(t time.Time) *v1.Time {
 		if t.IsZero() {
 			return nil
 		}
-		return new(api.Time(clock.Micros(t)))
+		return new(v1.Time(clock.Micros(t)))
 	}
 	for _, c := range v.Underway() {
-		out = append(out, api.Change{Kind: string(c.Kind), What: c.String(), Since: moment(c.Since), Until: moment(c.Until)})
+		out = append(out, v1.Change{Kind: string(c.Kind), What: c.String(), Since: moment(c.Since), Until: moment(c.Until)})
 	}
 	return out, nil
 }
 
 // BeginChange implements api.Scaling.
-func (b *Backend) BeginChange(ctx context.Context, name string, r api.ChangeRequest) error {
+func (b *Backend) BeginChange(ctx context.Context, name string, r v1.ChangeRequest) error {
 	kind, err := leasedKind(name)
 	if err != nil {
 		return err
@@ -55,11 +55,11 @@ func (b *Backend) BeginChange(ctx context.Context, name string, r api.ChangeRequ
 	while, err := duration.Parse(r.For)
 	switch text := r.ID + r.What; {
 	case err != nil || while < time.Second || while > changeMax:
-		return fmt.Errorf("invalid duration %q in parameter for: use 1s to 7d: %w", r.For, api.ErrInvalid)
+		return fmt.Errorf("invalid duration %q in parameter for: use 1s to 7d: %w", r.For, v1.ErrInvalid)
 	case r.ID == "" && kind != guard.Pause:
-		return fmt.Errorf("id is required: use any string unique to this client: %w", api.ErrInvalid)
+		return fmt.Errorf("id is required: use any string unique to this client: %w", v1.ErrInvalid)
 	case len(text) > changeTextBytesMax || slices.ContainsFunc([]rune(text), unicode.IsControl):
-		return fmt.Errorf("parameters id and what must be single lines, at most %d bytes in total: %w", changeTextBytesMax, api.ErrInvalid)
+		return fmt.Errorf("parameters id and what must be single lines, at most %d bytes in total: %w", changeTextBytesMax, v1.ErrInvalid)
 	}
 	return b.Guard.Begin(ctx, guard.Change{Kind: kind, ID: r.ID, What: r.What, Until: time.Now().Add(while).UTC()})
 }

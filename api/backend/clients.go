@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/cluster"
@@ -84,13 +85,13 @@ func (b *Backend) serveClients() {
 }
 
 // Clients implements api.Clients.
-func (b *Backend) Clients(ctx context.Context, q api.ClientQuery) ([]api.MQTTClient, error) {
+func (b *Backend) Clients(ctx context.Context, q api.ClientQuery) ([]v1.MQTTClient, error) {
 	sel := session.Selection{After: q.After, Limit: q.Limit, Prefix: q.Prefix, Contains: q.Contains, Connected: q.Connected, Durable: q.Durable}
 	sel.IDs = q.IDs
 	if q.Node != "" {
 		m, ok := b.Meta.State().Nodes[q.Node]
 		if !ok {
-			return nil, kindError{fmt.Errorf("node %s is not in this cluster: see sluice nodes list", q.Node), api.ErrInvalid}
+			return nil, kindError{fmt.Errorf("node %s is not in this cluster: see sluice nodes list", q.Node), v1.ErrInvalid}
 		}
 		sel.Node = m.Peer()
 	}
@@ -102,7 +103,7 @@ func (b *Backend) Clients(ctx context.Context, q api.ClientQuery) ([]api.MQTTCli
 
 // clients are sessions with what the nodes know of their connections. A node that does not answer
 // leaves its part out.
-func (b *Backend) clients(ctx context.Context, sel *session.Selection) ([]api.MQTTClient, error) {
+func (b *Backend) clients(ctx context.Context, sel *session.Selection) ([]v1.MQTTClient, error) {
 	sessions, err := b.Shards.Clients(ctx, sel)
 	if err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func (b *Backend) clients(ctx context.Context, sel *session.Selection) ([]api.MQ
 			known[session.Ref{Client: c.Client, Epoch: c.Epoch}] = c
 		}
 	}
-	out := make([]api.MQTTClient, len(sessions))
+	out := make([]v1.MQTTClient, len(sessions))
 	for i := range sessions {
 		out[i] = describeClient(&sessions[i], known[session.Ref{Client: sessions[i].Client, Epoch: sessions[i].Epoch}])
 	}
@@ -131,10 +132,10 @@ func (b *Backend) clients(ctx context.Context, sel *session.Selection) ([]api.MQ
 }
 
 // connectedClients begins with the connections, for what only their nodes know.
-func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuery) ([]api.MQTTClient, error) {
+func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuery) ([]v1.MQTTClient, error) {
 	if q.Address != "" {
 		if _, err := broker.ParseAddress(q.Address); err != nil {
-			return nil, kindError{err, api.ErrInvalid}
+			return nil, kindError{err, v1.ErrInvalid}
 		}
 	}
 	peers := slices.DeleteFunc(b.Meta.Peers(), func(peer string) bool { // of a node that is gone nobody is connected
@@ -172,7 +173,7 @@ func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuer
 	if err != nil {
 		return nil, err
 	}
-	out := make([]api.MQTTClient, len(all))
+	out := make([]v1.MQTTClient, len(all))
 	for i := range all {
 		c := &all[i]
 		s := session.Info{Client: c.Client, Identity: c.Identity, Epoch: c.Epoch, Node: c.peer, Connected: true, Durable: c.Durable}
@@ -185,15 +186,15 @@ func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuer
 }
 
 // describeClient joins what the shard of a client knows with what its node does, if it has said so.
-func describeClient(s *session.Info, c *broker.Connection) api.MQTTClient {
-	out := api.MQTTClient{ID: s.Client, Connected: s.Connected, Identity: s.Identity, Since: api.Time(s.Since), Durable: s.Durable,
+func describeClient(s *session.Info, c *broker.Connection) v1.MQTTClient {
+	out := v1.MQTTClient{ID: s.Client, Connected: s.Connected, Identity: s.Identity, Since: v1.Time(s.Since), Durable: s.Durable,
 		Subscriptions: s.Subscriptions, Queued: s.Queued, QueuedBytes: s.QueuedBytes}
 	out.Node, _, _ = cluster.SplitPeer(s.Node)
 	if out.Durable {
 		out.Expiry = s.Expiry / time.Second.Microseconds()
 	}
 	if s.Ends > 0 {
-		ends := api.Time(s.Ends)
+		ends := v1.Time(s.Ends)
 		out.Ends = &ends
 	}
 	out.User = s.Identity
@@ -205,23 +206,23 @@ func describeClient(s *session.Info, c *broker.Connection) api.MQTTClient {
 		out.Subscriptions, filters = c.Subscriptions, c.Subs
 	}
 	for _, f := range filters {
-		out.Filters = append(out.Filters, api.MQTTSubscription{Filter: f.Filter, QoS: int(f.QoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, Identifier: f.ID})
+		out.Filters = append(out.Filters, v1.MQTTSubscription{Filter: f.Filter, QoS: int(f.QoS), NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, Identifier: f.ID})
 	}
 	if s.Will != nil {
-		out.Will = &api.MQTTWill{RetainedMessage: describeRetained(s.Will, len(s.Will.Payload)), Retain: s.Will.Retain, Delay: s.WillDelay / time.Second.Microseconds()}
+		out.Will = &v1.MQTTWill{RetainedMessage: describeRetained(s.Will, len(s.Will.Payload)), Retain: s.Will.Retain, Delay: s.WillDelay / time.Second.Microseconds()}
 		out.Will.Expires, out.Will.From = nil, ""
 	}
 	return out
 }
 
 // Client implements api.Clients.
-func (b *Backend) Client(ctx context.Context, id string) (api.MQTTClient, error) {
+func (b *Backend) Client(ctx context.Context, id string) (v1.MQTTClient, error) {
 	found, err := b.clients(ctx, &session.Selection{IDs: []string{id}, Whole: true})
 	if err == nil && len(found) == 0 {
 		err = noSession(id)
 	}
 	if err != nil {
-		return api.MQTTClient{}, err
+		return v1.MQTTClient{}, err
 	}
 	// It may have been connected to any node, and its queue as well.
 	ctx, cancel := context.WithTimeout(ctx, connectionsMax)
@@ -236,7 +237,7 @@ func (b *Backend) Client(ctx context.Context, id string) (api.MQTTClient, error)
 }
 
 func noSession(id string) error {
-	return kindError{fmt.Errorf("client %q has no session", id), api.ErrNotFound}
+	return kindError{fmt.Errorf("client %q has no session", id), v1.ErrNotFound}
 }
 
 // Disconnect implements api.Clients.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -24,7 +25,7 @@ type corrections struct {
 
 func (c corrections) DeleteReadings(ctx context.Context, d telemetry.RangeDeletion) error {
 	if err := feature.Require(c.backend.Meta.State().Feature, feature.RangeDeletions, "deleting readings by range"); err != nil {
-		return kindError{err, api.ErrConflict}
+		return kindError{err, v1.ErrConflict}
 	}
 	if err := c.backend.checkWholeRollups(ctx, &d); err != nil {
 		return err

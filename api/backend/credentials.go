@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
@@ -27,8 +28,8 @@ func (b *Backend) registry() *devices.Registry {
 }
 
 // Register implements api.Credentials.
-func (b *Backend) Register(ctx context.Context, list []api.Registration) ([]api.Registered, error) {
-	out := make([]api.Registered, len(list))
+func (b *Backend) Register(ctx context.Context, list []v1.Registration) ([]v1.Registered, error) {
+	out := make([]v1.Registered, len(list))
 	made := make([]credentials.Change, len(list))
 	var hashing errgroup.Group // passwords take their time
 	hashing.SetLimit(max(1, runtime.GOMAXPROCS(0)/2))
@@ -65,7 +66,7 @@ func (b *Backend) Register(ctx context.Context, list []api.Registration) ([]api.
 }
 
 // credentialOf makes a credential of what the request says. A token is told in the answer.
-func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer *api.Registered) (c credentials.Credential, err error) {
+func (b *Backend) credentialOf(ctx context.Context, r *v1.Registration, answer *v1.Registered) (c credentials.Credential, err error) {
 	c.Note = r.Note
 	if r.Expires != nil {
 		c.Expires = r.Expires.Time().Unix()
@@ -124,7 +125,7 @@ func (b *Backend) credentialOf(ctx context.Context, r *api.Registration, answer 
 	return c, err
 }
 
-func (b *Backend) passwordHash(r *api.Registration) (credentials.Credential, error) {
+func (b *Backend) passwordHash(r *v1.Registration) (credentials.Credential, error) {
 	if err := feature.Require(b.Meta.State().Feature, feature.Version12, "imported password hashes"); err != nil {
 		return credentials.Credential{}, err
 	}
@@ -134,7 +135,7 @@ func (b *Backend) passwordHash(r *api.Registration) (credentials.Credential, err
 	return credentials.OfPasswordHash(r.Device, r.PasswordHash), nil
 }
 
-func (b *Backend) sharedKey(ctx context.Context, r *api.Registration) (credentials.Credential, error) {
+func (b *Backend) sharedKey(ctx context.Context, r *v1.Registration) (credentials.Credential, error) {
 	if b.Meta.State().Feature < feature.CoAP {
 		return credentials.Credential{}, fmt.Errorf("pre-shared keys require feature level %d: run sluice cluster upgrade", feature.CoAP)
 	}
@@ -147,12 +148,12 @@ func (b *Backend) sharedKey(ctx context.Context, r *api.Registration) (credentia
 	return c, err
 }
 
-func describeAccount(a *credentials.Account) api.DeviceCredentials {
-	out := api.DeviceCredentials{Device: a.Device, State: a.State.String(), Credentials: []api.Credential{}}
-	stamp := func(seconds int64) api.Time { return api.Time(time.Unix(seconds, 0).UnixMicro()) }
+func describeAccount(a *credentials.Account) v1.DeviceCredentials {
+	out := v1.DeviceCredentials{Device: a.Device, State: a.State.String(), Credentials: []v1.Credential{}}
+	stamp := func(seconds int64) v1.Time { return v1.Time(time.Unix(seconds, 0).UnixMicro()) }
 	for i := range a.Credentials {
 		c := &a.Credentials[i]
-		x := api.Credential{Name: c.Name(), Method: c.Method.String(), Revoked: c.Revoked, Learned: c.Learned, Added: stamp(c.Added), Note: c.Note}
+		x := v1.Credential{Name: c.Name(), Method: c.Method.String(), Revoked: c.Revoked, Learned: c.Learned, Added: stamp(c.Added), Note: c.Note}
 		if c.Expires > 0 {
 			end := stamp(c.Expires)
 			x.Expires = &end
@@ -163,19 +164,19 @@ func describeAccount(a *credentials.Account) api.DeviceCredentials {
 }
 
 // DeviceCredentials implements api.Credentials.
-func (b *Backend) DeviceCredentials(ctx context.Context, id string) (api.DeviceCredentials, error) {
+func (b *Backend) DeviceCredentials(ctx context.Context, id string) (v1.DeviceCredentials, error) {
 	a, err := b.registry().Account(ctx, id)
 	return describeAccount(&a), err
 }
 
 // AllCredentials implements api.Credentials.
-func (b *Backend) AllCredentials(ctx context.Context, after string, limit int, ends time.Time) ([]api.DeviceCredentials, error) {
+func (b *Backend) AllCredentials(ctx context.Context, after string, limit int, ends time.Time) ([]v1.DeviceCredentials, error) {
 	p := credentials.Page{After: after, Limit: limit}
 	if !ends.IsZero() {
 		p.Ends = ends.Unix()
 	}
 	all, err := b.registry().List(ctx, p)
-	out := make([]api.DeviceCredentials, len(all))
+	out := make([]v1.DeviceCredentials, len(all))
 	for i := range all {
 		out[i] = describeAccount(&all[i])
 	}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
@@ -71,7 +70,7 @@ func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.Dashbo
 			return old, nil
 		}
 		if req.Revision != nil && *req.Revision != current.Revision {
-			return "", kindError{fmt.Errorf("dashboard %q was changed by another request and is at revision %d, not %d: reload it and retry", name, current.Revision, *req.Revision), api.ErrConflict}
+			return "", kindError{fmt.Errorf("dashboard %q was changed by another request and is at revision %d, not %d: reload it and retry", name, current.Revision, *req.Revision), v1.ErrConflict}
 		}
 		d.Revision++
 		return dashboard.Encode(&d)
@@ -84,5 +83,5 @@ func (b dashboards) RemoveDashboard(ctx context.Context, name string) error {
 }
 
 func dashboardNotFound(name string) error {
-	return kindError{fmt.Errorf("dashboard %.80q not found", name), api.ErrNotFound}
+	return kindError{fmt.Errorf("dashboard %.80q not found", name), v1.ErrNotFound}
 }

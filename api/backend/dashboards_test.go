@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -18,7 +17,7 @@ func TestFieldsThatVersion12WouldDropAreRefusedDuringAnUpgrade(t *testing.T) {
 		{Thresholds: v1.PanelThresholds{CriticalBelow: new(0.0)}},
 		{RightAxis: []string{"t"}},
 	} {
-		if _, err := boards.PutDashboard(t.Context(), "d", v1.DashboardRequest{Panels: []v1.Panel{p}}); !errors.Is(err, api.ErrConflict) {
+		if _, err := boards.PutDashboard(t.Context(), "d", v1.DashboardRequest{Panels: []v1.Panel{p}}); !errors.Is(err, v1.ErrConflict) {
 			t.Errorf("%+v: got %v, want a refusal", p, err)
 		}
 	}

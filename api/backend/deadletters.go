@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store/postgres"
 )
 
@@ -13,24 +14,24 @@ import (
 type database struct{ *postgres.DB }
 
 // DeadLetters implements api.Database.
-func (d database) DeadLetters(ctx context.Context, q api.DeadLetterQuery) ([]api.DeadLetter, error) {
+func (d database) DeadLetters(ctx context.Context, q api.DeadLetterQuery) ([]v1.DeadLetter, error) {
 	found, err := d.DB.DeadLetters(ctx, postgres.LetterQuery(q))
-	out := make([]api.DeadLetter, len(found))
+	out := make([]v1.DeadLetter, len(found))
 	for i := range found {
 		out[i] = describeLetter(&found[i])
 	}
 	return out, err
 }
 
-func describeLetter(l *postgres.DeadLetter) api.DeadLetter {
-	return api.DeadLetter{
-		ID: l.ID, Created: api.Time(l.Created.UnixMicro()), Shard: l.Shard, FromIndex: l.From, ToIndex: l.To,
+func describeLetter(l *postgres.DeadLetter) v1.DeadLetter {
+	return v1.DeadLetter{
+		ID: l.ID, Created: v1.Time(l.Created.UnixMicro()), Shard: l.Shard, FromIndex: l.From, ToIndex: l.To,
 		Kind: l.Kind, Device: l.Device, SQLState: l.SQLState, Reason: l.Reason, Content: l.Content,
 	}
 }
 
 // DeadLetter implements api.Database.
-func (d database) DeadLetter(ctx context.Context, id int64) (api.DeadLetter, error) {
+func (d database) DeadLetter(ctx context.Context, id int64) (v1.DeadLetter, error) {
 	l, err := d.DB.DeadLetter(ctx, id)
 	return describeLetter(&l), letterError(err)
 }
@@ -48,9 +49,9 @@ func (d database) DropDeadLetter(ctx context.Context, id int64) error {
 func letterError(err error) error {
 	switch {
 	case errors.As(err, new(*postgres.RefusedError)), errors.Is(err, postgres.ErrNotReplayable):
-		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+		return fmt.Errorf("%w: %w", v1.ErrConflict, err)
 	case errors.Is(err, postgres.ErrNoLetter):
-		return kindError{err, api.ErrNotFound}
+		return kindError{err, v1.ErrNotFound}
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -67,9 +68,9 @@ func (o *Operator) Decide(ctx context.Context, c meta.Command) error {
 		}
 		return &api.UnavailableError{Reason: why + "; the outcome is unknown, and it is safe to retry"}
 	case errors.Is(err, meta.ErrFeature), errors.Is(err, meta.ErrVersion):
-		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+		return fmt.Errorf("%w: %w", v1.ErrConflict, err)
 	case errors.Is(err, meta.ErrInvalid):
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+		return fmt.Errorf("%w: %w", v1.ErrInvalid, err)
 	}
 	return err
 }
@@ -113,9 +114,9 @@ func (o *Operator) NoQuorum() string {
 const shardsMax = meta.ShardsMax
 
 // Init makes the cluster out of the nodes that are alive, or of those the request names.
-func (o *Operator) Init(ctx context.Context, req api.InitRequest) error {
+func (o *Operator) Init(ctx context.Context, req v1.InitRequest) error {
 	if req.Shards == 0 || req.Shards > shardsMax {
-		return fmt.Errorf("invalid shard count %d: use 1 to %d (24 for three nodes): %w", req.Shards, shardsMax, api.ErrInvalid)
+		return fmt.Errorf("invalid shard count %d: use 1 to %d (24 for three nodes): %w", req.Shards, shardsMax, v1.ErrInvalid)
 	}
 	spec := meta.InitSpec{Shards: req.Shards, Replicas: req.Replicas}
 	if o.InitClosed {
@@ -133,7 +134,7 @@ func (o *Operator) Init(ctx context.Context, req api.InitRequest) error {
 	}
 	err = o.Meta.Init(ctx, spec)
 	if errors.Is(err, meta.ErrInitialized) {
-		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+		return fmt.Errorf("%w: %w", v1.ErrConflict, err)
 	}
 	return err
 }
@@ -143,7 +144,7 @@ func (o *Operator) Founders(want []telemetry.NodeID) (nodes []meta.Node, err err
 	alive := map[telemetry.NodeID]gossip.Member{}
 	for _, m := range o.Members() {
 		if m.ClusterID != "" && m.Peer != o.Self { // it may be too busy to say so when it is asked
-			return nil, fmt.Errorf("%w: %w (node %s belongs to cluster %s)", api.ErrConflict, meta.ErrInitialized, m.Node, m.ClusterID)
+			return nil, fmt.Errorf("%w: %w (node %s belongs to cluster %s)", v1.ErrConflict, meta.ErrInitialized, m.Node, m.ClusterID)
 		}
 		if m.State == gossip.Alive {
 			alive[m.Node] = m
@@ -158,7 +159,7 @@ func (o *Operator) Founders(want []telemetry.NodeID) (nodes []meta.Node, err err
 	for _, id := range want {
 		m, ok := alive[id]
 		if !ok {
-			return nil, fmt.Errorf("node %s is not alive: start it first, or omit it: %w", id, api.ErrInvalid)
+			return nil, fmt.Errorf("node %s is not alive: start it first, or omit it: %w", id, v1.ErrInvalid)
 		}
 		_, incarnation, err := cluster.SplitPeer(m.Peer)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -96,12 +97,12 @@ func TestAClusterIsMadeOfNodesThatAreAlive(t *testing.T) {
 	o := Operator{Meta: group, Members: func() []gossip.Member {
 		return []gossip.Member{{Peer: "n1.0000beef", Node: "n1", Zone: "b"}, {Peer: "n0.0000beef", Node: "n0", Zone: "a"}, {Peer: "n2.0000beef", Node: "n2", Zone: "c", State: gossip.Dead}}
 	}}
-	for _, bad := range []api.InitRequest{{}, {Shards: shardsMax + 1}, {Shards: 24, Nodes: []telemetry.NodeID{"n0", "n2"}}} {
-		if err := o.Init(t.Context(), bad); !errors.Is(err, api.ErrInvalid) || group.made.Shards != 0 {
+	for _, bad := range []v1.InitRequest{{}, {Shards: shardsMax + 1}, {Shards: 24, Nodes: []telemetry.NodeID{"n0", "n2"}}} {
+		if err := o.Init(t.Context(), bad); !errors.Is(err, v1.ErrInvalid) || group.made.Shards != 0 {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if err := o.Init(t.Context(), api.InitRequest{Shards: 24}); err != nil {
+	if err := o.Init(t.Context(), v1.InitRequest{Shards: 24}); err != nil {
 		t.Fatal(err)
 	}
 	if m := group.made; len(m.Nodes) != 2 || m.Nodes[0].ID != "n0" || m.Nodes[1].Zone != "b" || m.Replicas != meta.ReplicasDefault {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/session"
@@ -64,7 +65,7 @@ func (b *Backend) DeleteDevice(ctx context.Context, id string, data bool) error 
 }
 
 // Deletions implements api.Deletions.
-func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]api.Deletion, error) {
+func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]v1.Deletion, error) {
 	request, err := json.Marshal(machine.DeviceQuery{Deleted: true, After: q.After, Limit: q.Limit})
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]api.Del
 		return nil, err
 	}
 	inBucket := b.bucketCheck(ctx, views)
-	var out []api.Deletion
+	var out []v1.Deletion
 	places := map[string]int{} // a device may have been in several shards
 	for id := range telemetry.ShardID(len(st.Table)) {
 		var list []telemetry.Deletion
@@ -103,9 +104,9 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]api.Del
 			i, ok := places[d.Device]
 			if !ok {
 				i = len(out)
-				places[d.Device], out = i, append(out, api.Deletion{Device: d.Device, Left: []string{}})
+				places[d.Device], out = i, append(out, v1.Deletion{Device: d.Device, Left: []string{}})
 			}
-			out[i].Deleted = max(out[i].Deleted, api.Time(d.At))
+			out[i].Deleted = max(out[i].Deleted, v1.Time(d.At))
 			left := b.left(st, views, id, d.Index)
 			if inBucket(id, &d) {
 				left = append(left, "bucket")
@@ -117,7 +118,7 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]api.Del
 			}
 		}
 	}
-	slices.SortFunc(out, func(x, y api.Deletion) int { return cmp.Compare(x.Device, y.Device) })
+	slices.SortFunc(out, func(x, y v1.Deletion) int { return cmp.Compare(x.Device, y.Device) })
 	return out[:min(len(out), q.Limit)], nil
 }
 
@@ -128,7 +129,7 @@ func (b *Backend) left(st *meta.State, views map[string][]rpc.ReplicaStatus, id 
 		view, answers := views[st.Nodes[node].Peer()]
 		i := slices.IndexFunc(view, func(r rpc.ReplicaStatus) bool { return r.Shard == id })
 		switch {
-		case i >= 0 && b.Database != nil && view[i].Role != api.RoleLeader:
+		case i >= 0 && b.Database != nil && view[i].Role != v1.RoleLeader:
 			continue
 		case i >= 0 && view[i].Followed >= index:
 			led = true

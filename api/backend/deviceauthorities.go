@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
@@ -19,26 +19,26 @@ import (
 var loginRefusals = noderpc.Method[string, []devices.Refusal]{Name: "login-refusals", Bulk: true}
 
 // LoginRefusals implements api.Logins.
-func (b *Backend) LoginRefusals(ctx context.Context, client string) (out []api.LoginRefusal, err error) {
+func (b *Backend) LoginRefusals(ctx context.Context, client string) (out []v1.LoginRefusal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectionsMax)
 	defer cancel()
 	for _, part := range loginRefusals.AskAll(ctx, b.Nodes, b.reachable(), client) {
 		for _, r := range part.Value {
-			out = append(out, api.LoginRefusal{Client: r.Client, Address: r.Address, Cause: r.Cause, Remedy: r.Remedy, Count: r.Count, Last: api.Time(r.Last)})
+			out = append(out, v1.LoginRefusal{Client: r.Client, Address: r.Address, Cause: r.Cause, Remedy: r.Remedy, Count: r.Count, Last: v1.Time(r.Last)})
 		}
 	}
-	slices.SortFunc(out, func(x, y api.LoginRefusal) int { return int(y.Last - x.Last) })
+	slices.SortFunc(out, func(x, y v1.LoginRefusal) int { return int(y.Last - x.Last) })
 	return out, nil
 }
 
 // DeviceAuthorities implements api.DeviceAuthorities.
-func (b *Backend) DeviceAuthorities(ctx context.Context) (out []api.DeviceAuthority, err error) {
+func (b *Backend) DeviceAuthorities(ctx context.Context) (out []v1.DeviceAuthority, err error) {
 	texts := b.Documents.Texts(ctx, trust.Kind)
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		i := trust.Describe(texts[name])
-		one := api.DeviceAuthority{Name: name, Subject: i.Subject, Device: i.Device, Template: i.Template, Expires: api.Time(i.Expires.UnixMicro()), Revoked: i.Revoked}
+		one := v1.DeviceAuthority{Name: name, Subject: i.Subject, Device: i.Device, Template: i.Template, Expires: v1.Time(i.Expires.UnixMicro()), Revoked: i.Revoked}
 		if list := i.Authority.Revoked; list != nil && !list.Next.IsZero() {
-			due := api.Time(list.Next.UnixMicro())
+			due := v1.Time(list.Next.UnixMicro())
 			one.ListDue = &due
 		}
 		out = append(out, one)
@@ -47,9 +47,9 @@ func (b *Backend) DeviceAuthorities(ctx context.Context) (out []api.DeviceAuthor
 }
 
 // PutDeviceAuthority implements api.DeviceAuthorities.
-func (b *Backend) PutDeviceAuthority(ctx context.Context, a api.DeviceAuthorityRequest) error {
+func (b *Backend) PutDeviceAuthority(ctx context.Context, a v1.DeviceAuthorityRequest) error {
 	if !telemetry.ValidDeviceID(a.Name) {
-		return fmt.Errorf("invalid CA name %q: use letters, digits and . _ : @ = ~ -: %w", a.Name, api.ErrInvalid)
+		return fmt.Errorf("invalid CA name %q: use letters, digits and . _ : @ = ~ -: %w", a.Name, v1.ErrInvalid)
 	}
 	if a.Template != "" {
 		if err := b.hasTemplate(ctx, a.Template); err != nil {
@@ -71,7 +71,7 @@ func (b *Backend) PutRevocations(ctx context.Context, name string, crl []byte) (
 	err = b.changeAuthority(ctx, name, func(old string) (text string, err error) {
 		if err = known(old, name); err == nil {
 			if text, n, err = trust.Revoke(old, crl); err != nil {
-				err = fmt.Errorf("%w: %w", err, api.ErrInvalid)
+				err = fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 			}
 		}
 		return text, err
@@ -81,7 +81,7 @@ func (b *Backend) PutRevocations(ctx context.Context, name string, crl []byte) (
 
 func known(text, name string) error {
 	if text == "" {
-		return fmt.Errorf("CA %s: %w", name, api.ErrNotFound)
+		return fmt.Errorf("CA %s: %w", name, v1.ErrNotFound)
 	}
 	return nil
 }
@@ -94,16 +94,16 @@ func (b *Backend) changeAuthority(ctx context.Context, name string, edit func(st
 }
 
 // IdentifyCertificate implements api.DeviceAuthorities.
-func (b *Backend) IdentifyCertificate(ctx context.Context, pem string) (out api.CertificateOwner, err error) {
+func (b *Backend) IdentifyCertificate(ctx context.Context, pem string) (out v1.CertificateOwner, err error) {
 	chain, err := trust.ParseChain([]byte(pem))
 	if err != nil {
-		return out, fmt.Errorf("%w: %w", err, api.ErrInvalid)
+		return out, fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 	}
 	if name := b.Login.Authorities.Revoked(chain); name != "" {
-		return api.CertificateOwner{Authority: name, Cause: "the CA has revoked the certificate"}, nil
+		return v1.CertificateOwner{Authority: name, Cause: "the CA has revoked the certificate"}, nil
 	}
 	claim, err := b.Login.Authorities.Identify(chain, clock.Now())
-	out = api.CertificateOwner{Device: claim.Device, Authority: claim.Authority, Template: claim.Template}
+	out = v1.CertificateOwner{Device: claim.Device, Authority: claim.Authority, Template: claim.Template}
 	if err == nil && claim.Template != "" {
 		out.Device, err = b.provisioned(ctx, claim.Template, chain[0])
 	}

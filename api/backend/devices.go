@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -28,13 +29,13 @@ type reader interface {
 func (b *Backend) Await(ctx context.Context, device string, writes []telemetry.Write) error {
 	err := b.Shards.Await(ctx, device, writes)
 	if errors.Is(err, route.ErrNotReached) {
-		return fmt.Errorf("the token refers to an unknown write (%w); it was issued by another cluster or before a data loss: omit it", errors.Join(err, api.ErrConflict))
+		return fmt.Errorf("the token refers to an unknown write (%w); it was issued by another cluster or before a data loss: omit it", errors.Join(err, v1.ErrConflict))
 	}
 	return err
 }
 
 // Devices implements api.Reader.
-func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device, error) {
+func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]v1.Device, error) {
 	tell := machine.TellAttributes
 	if q.Latest {
 		tell = machine.TellLatest
@@ -51,7 +52,7 @@ func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device,
 	selection.Limit = q.Limit
 	selection.Tell = tell
 	ds, err := b.Shards.Devices(ctx, selection)
-	out := make([]api.Device, len(ds))
+	out := make([]v1.Device, len(ds))
 	for i := range ds {
 		out[i] = describeDevice(&ds[i])
 	}
@@ -59,13 +60,13 @@ func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device,
 }
 
 // Device implements api.Reader.
-func (b *Backend) Device(ctx context.Context, id string) (api.Device, error) {
+func (b *Backend) Device(ctx context.Context, id string) (v1.Device, error) {
 	d, err := b.Shards.Device(ctx, id)
 	return describeDevice(&d), err
 }
 
-func describeDevice(d *machine.Device) api.Device {
-	out := api.Device{ID: d.ID, FirstSeen: api.Time(d.FirstSeen), LastSeen: api.Time(d.LastSeen), Health: describeHealth(d)}
+func describeDevice(d *machine.Device) v1.Device {
+	out := v1.Device{ID: d.ID, FirstSeen: v1.Time(d.FirstSeen), LastSeen: v1.Time(d.LastSeen), Health: describeHealth(d)}
 	if len(d.Attributes) > 0 {
 		out.Attributes = texts(d.Attributes)
 	}
@@ -85,7 +86,7 @@ func describeDevice(d *machine.Device) api.Device {
 		out.States = append(out.States, r)
 	}
 	if d.MaintenanceUntil > clock.Micros(time.Now()) {
-		until := api.Time(d.MaintenanceUntil)
+		until := v1.Time(d.MaintenanceUntil)
 		out.MaintenanceUntil = &until
 	}
 	for i := range d.Open {

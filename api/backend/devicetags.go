@@ -3,7 +3,7 @@ package backend
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 )
@@ -17,7 +17,7 @@ func (b *Backend) DeviceTags(ctx context.Context) ([]string, error) {
 func (b *Backend) SetDeviceTags(ctx context.Context, tags []string) error {
 	text, err := devicetag.Format(tags)
 	if err != nil {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	if err := b.require(feature.Safeguards, "setting device tags"); err != nil {
 		return err

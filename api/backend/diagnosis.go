@@ -151,14 +151,14 @@ func queryShards[T any](ctx context.Context, b *Backend, kind device.Kind, query
 func (d *diagnoses) countQuarantined(ctx context.Context, q quarantine.SummaryQuery) (v1.CauseCount, error) {
 	out := v1.CauseCount{Cause: v1.CausePayloadRefused, Title: "Messages in quarantine"}
 	parts, err := queryShards[quarantine.Summary](ctx, d.Backend, quarantine.Kind, q)
-	var latest []api.Quarantined
+	var latest []v1.Quarantined
 	for home, part := range parts {
 		out.Count += part.Count
 		for i := range part.Latest {
 			latest = append(latest, describeQuarantined(home, &part.Latest[i]))
 		}
 	}
-	slices.SortFunc(latest, func(a, b api.Quarantined) int { return cmp.Compare(b.Received, a.Received) })
+	slices.SortFunc(latest, func(a, b v1.Quarantined) int { return cmp.Compare(b.Received, a.Received) })
 	for i := range min(len(latest), q.Limit) {
 		out.Examples = append(out.Examples, diagnosis.Quarantined(&latest[i], d.Mapper.Route(latest[i].Topic).Mapped))
 	}

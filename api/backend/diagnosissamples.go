@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/diagnosis"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -108,7 +107,7 @@ func (b *Backend) withoutCaughtUp(ctx context.Context, clocks []trace.Sample) []
 		}
 	}
 	caughtUp := map[string]bool{}
-	for ids := range slices.Chunk(union(behind), api.DevicesMax) {
+	for ids := range slices.Chunk(union(behind), v1.DevicesMax) {
 		found, _ := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Limit: len(ids), Tell: machine.TellAll, Now: clock.Now().UnixMicro()})
 		for i := range found {
 			facts := diagnosis.Facts{Device: new(describeDevice(&found[i]))}

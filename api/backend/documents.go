@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
@@ -47,13 +47,13 @@ func remove(notFound error) func(string) (string, error) {
 }
 
 func (b *Backend) removeDocument(ctx context.Context, kind, noun, name string) error {
-	return b.changeDocument(ctx, kind, name, remove(fmt.Errorf("%s %s: %w", noun, name, api.ErrNotFound)))
+	return b.changeDocument(ctx, kind, name, remove(fmt.Errorf("%s %s: %w", noun, name, v1.ErrNotFound)))
 }
 
 // require refuses a change until the cluster has a feature level.
 func (b *Backend) require(level uint32, subject string) error {
 	if err := feature.Require(b.Meta.State().Feature, level, subject); err != nil {
-		return kindError{err, api.ErrConflict}
+		return kindError{err, v1.ErrConflict}
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (b *Backend) require(level uint32, subject string) error {
 // refused makes a setting that is not accepted the caller's mistake.
 func refused(err error) error {
 	if errors.As(err, new(*settings.InvalidError)) {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	return err
 }

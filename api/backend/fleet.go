@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/lifecycle"
@@ -30,14 +30,14 @@ func (b *Backend) fleetShards() (uint32, error) {
 	case st.Shards == 0:
 		return 0, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
 	case st.Feature < feature.Management:
-		return 0, kindError{feature.Require(st.Feature, feature.Management, "groups, states and health"), api.ErrConflict}
+		return 0, kindError{feature.Require(st.Feature, feature.Management, "groups, states and health"), v1.ErrConflict}
 	default:
 		return st.Shards, nil
 	}
 }
 
 // Groups implements api.Fleet.
-func (b *Backend) Groups(ctx context.Context) (list api.GroupList, err error) {
+func (b *Backend) Groups(ctx context.Context) (list v1.GroupList, err error) {
 	if _, err := b.fleetShards(); err != nil {
 		return list, err
 	}
@@ -45,7 +45,7 @@ func (b *Backend) Groups(ctx context.Context) (list api.GroupList, err error) {
 	if err != nil {
 		return list, err
 	}
-	groups := map[string]api.StateCounts{}
+	groups := map[string]v1.StateCounts{}
 	for id, part := range parts {
 		var c machine.Census
 		if err := json.Unmarshal(part, &c); err != nil {
@@ -57,12 +57,12 @@ func (b *Backend) Groups(ctx context.Context) (list api.GroupList, err error) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		list.Groups = append(list.Groups, api.Group{Name: name, StateCounts: groups[name]})
+		list.Groups = append(list.Groups, v1.Group{Name: name, StateCounts: groups[name]})
 	}
 	return list, nil
 }
 
-func plusStates(c api.StateCounts, states map[string]int) api.StateCounts {
+func plusStates(c v1.StateCounts, states map[string]int) v1.StateCounts {
 	c.Made += states[lifecycle.Made.String()]
 	c.Active += states[lifecycle.Active.String()]
 	c.Suspended += states[lifecycle.Suspended.String()]
@@ -76,7 +76,7 @@ const changesAtOnce = 128
 // tally sums up what becomes of devices, from many goroutines.
 type tally struct {
 	mu sync.Mutex
-	api.FleetChange
+	v1.FleetChange
 }
 
 func (t *tally) note(id string, outcome lifecycle.Outcome, made bool) {
@@ -95,21 +95,21 @@ func (t *tally) note(id string, outcome lifecycle.Outcome, made bool) {
 	}
 }
 
-func (t *tally) sum() api.FleetChange {
+func (t *tally) sum() v1.FleetChange {
 	slices.Sort(t.Made)
 	slices.Sort(t.Unknown)
 	return t.FleetChange
 }
 
 // Regroup implements api.Fleet.
-func (b *Backend) Regroup(ctx context.Context, group string, ids []string, member bool) (api.FleetChange, error) {
+func (b *Backend) Regroup(ctx context.Context, group string, ids []string, member bool) (v1.FleetChange, error) {
 	shards, err := b.fleetShards()
 	if err != nil {
-		return api.FleetChange{}, err
+		return v1.FleetChange{}, err
 	}
 	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Registered: true})
 	if err != nil {
-		return api.FleetChange{}, err
+		return v1.FleetChange{}, err
 	}
 	known := make(map[string][]telemetry.Attribute, len(found))
 	for _, d := range found {
@@ -162,17 +162,17 @@ func (b *Backend) regroup(ctx context.Context, home telemetry.ShardID, id string
 }
 
 // SetState implements api.Fleet.
-func (b *Backend) SetState(ctx context.Context, req api.StatesRequest) (api.FleetChange, error) {
+func (b *Backend) SetState(ctx context.Context, req v1.StatesRequest) (v1.FleetChange, error) {
 	stage, err := lifecycle.ParseStage(req.State)
 	if err == nil {
 		err = (&lifecycle.Change{To: stage, Reason: req.Reason}).Check()
 	}
 	if err != nil {
-		return api.FleetChange{}, err
+		return v1.FleetChange{}, err
 	}
 	shards, err := b.fleetShards()
 	if err != nil {
-		return api.FleetChange{}, err
+		return v1.FleetChange{}, err
 	}
 	homes := map[telemetry.ShardID][]string{}
 	for _, id := range req.Devices {

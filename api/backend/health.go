@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -12,56 +13,56 @@ import (
 )
 
 // Health implements api.Fleet.
-func (b *Backend) Health(ctx context.Context, q api.DeviceQuery) ([]api.DeviceHealth, error) {
+func (b *Backend) Health(ctx context.Context, q api.DeviceQuery) ([]v1.DeviceHealth, error) {
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
 	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: q.IDs, After: q.After, Limit: q.Limit, Where: filter.Portable(q.Where), Now: q.Now, Registered: true})
-	out := make([]api.DeviceHealth, 0, len(found))
+	out := make([]v1.DeviceHealth, 0, len(found))
 	for i := range found {
 		if h := describeHealth(&found[i]); h != nil {
-			out = append(out, api.DeviceHealth{ID: found[i].ID, Health: *h})
+			out = append(out, v1.DeviceHealth{ID: found[i].ID, Health: *h})
 		}
 	}
 	return out, err
 }
 
 // describeHealth is nil if the shard has not told it.
-func describeHealth(d *machine.Device) *api.Health {
+func describeHealth(d *machine.Device) *v1.Health {
 	life := d.Life
 	if life == nil {
 		return nil
 	}
-	out := &api.Health{State: life.State, Reason: life.Reason, Battery: describeGauge(life.Battery), Signal: describeGauge(life.Signal), Severity: api.Float(life.Severity)}
+	out := &v1.Health{State: life.State, Reason: life.Reason, Battery: describeGauge(life.Battery), Signal: describeGauge(life.Signal), Severity: v1.Float(life.Severity)}
 	if i := slices.IndexFunc(d.Attributes, func(a telemetry.Attribute) bool { return a.Key == telemetry.FleetGroup }); i >= 0 {
 		out.Groups = slices.Collect(telemetry.Items(d.Attributes[i].Value))
 	}
 	out.Silent = life.Silent
-	out.SilentAfter = api.Float(life.SilentAfter) / 1e6
+	out.SilentAfter = v1.Float(life.SilentAfter) / 1e6
 	if life.Since != 0 {
-		out.Since = pointerTo(api.Time(life.Since))
+		out.Since = pointerTo(v1.Time(life.Since))
 	}
 	if life.HasSent {
-		out.LastSeen = pointerTo(api.Time(d.LastSeen))
+		out.LastSeen = pointerTo(v1.Time(d.LastSeen))
 	}
 	if life.Rate != nil {
-		out.Rate = pointerTo(api.Float(*life.Rate))
+		out.Rate = pointerTo(v1.Float(*life.Rate))
 	}
 	if life.Battery != nil {
 		if days, ok := life.Battery.Days(); ok {
-			out.Battery.Days = pointerTo(api.Float(days))
+			out.Battery.Days = pointerTo(v1.Float(days))
 		}
 	}
 	return out
 }
 
-func describeGauge(g *health.Gauge) *api.Gauge {
+func describeGauge(g *health.Gauge) *v1.Gauge {
 	if g == nil {
 		return nil
 	}
-	out := &api.Gauge{Sensor: g.Sensor, Time: api.Time(g.Time), Value: api.Float(g.Value)}
+	out := &v1.Gauge{Sensor: g.Sensor, Time: v1.Time(g.Time), Value: v1.Float(g.Value)}
 	if g.HasTrend {
-		out.Trend = pointerTo(api.Float(g.Trend))
+		out.Trend = pointerTo(v1.Float(g.Trend))
 	}
 	return out
 }

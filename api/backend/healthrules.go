@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
@@ -23,7 +22,7 @@ const ruleClearAfter = "1m"
 
 // isHealthRule reports whether a request is for a rule on device health. If its expression is valid for neither kind, it picks
 // the one that understands more of it, whose error is the more useful.
-func isHealthRule(req *api.HealthRuleRequest) bool {
+func isHealthRule(req *v1.HealthRuleRequest) bool {
 	if req.For != "" || req.Within != "" || req.Clear != "" || req.Devices != "" || req.OnOpen != nil || req.OnClear != nil {
 		return false
 	}
@@ -38,19 +37,19 @@ func isHealthRule(req *api.HealthRuleRequest) bool {
 }
 
 // PutHealthRule implements api.Fleet.
-func (b *Backend) PutHealthRule(ctx context.Context, name string, req api.HealthRuleRequest) error {
+func (b *Backend) PutHealthRule(ctx context.Context, name string, req v1.HealthRuleRequest) error {
 	_, err := b.SaveRule(ctx, name, req)
 	return err
 }
 
-func (b *Backend) putHealthRule(ctx context.Context, name string, req api.HealthRuleRequest) error {
+func (b *Backend) putHealthRule(ctx context.Context, name string, req v1.HealthRuleRequest) error {
 	after, err := duration.Parse(cmp.Or(req.ClearAfter, ruleClearAfter))
 	if err != nil {
-		return kindError{fmt.Errorf("clear_after: %w", err), api.ErrInvalid}
+		return kindError{fmt.Errorf("clear_after: %w", err), v1.ErrInvalid}
 	}
 	rule := health.Rule{Name: name, Where: filter.Portable(req.Where), Severity: cmp.Or(req.Severity, ruleSeverity), ClearAfter: int64(after / time.Second)}
 	if err := rule.Check(); err != nil {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	return b.changeRule(ctx, name, func(string) (string, error) { return rule.Text() })
 }
@@ -65,7 +64,7 @@ func ambiguity(r *rules.Rule) []string {
 }
 
 // compileRequest compiles a request that is not a health rule. One that is valid only with health fields gets them.
-func (b *Backend) compileRequest(name string, req *api.HealthRuleRequest) (*rules.Rule, error) {
+func (b *Backend) compileRequest(name string, req *v1.HealthRuleRequest) (*rules.Rule, error) {
 	definition := req.Definition()
 	r, err := b.compileRule(name, &definition, 0)
 	if err == nil {
@@ -81,7 +80,7 @@ func (b *Backend) compileRequest(name string, req *api.HealthRuleRequest) (*rule
 }
 
 // SaveRule implements api.Rules.
-func (b *Backend) SaveRule(ctx context.Context, name string, req api.HealthRuleRequest) (saved v1.SavedRule, err error) {
+func (b *Backend) SaveRule(ctx context.Context, name string, req v1.HealthRuleRequest) (saved v1.SavedRule, err error) {
 	if _, err := b.fleetShards(); err != nil {
 		return saved, err
 	}
@@ -111,11 +110,11 @@ func (b *Backend) SaveRule(ctx context.Context, name string, req api.HealthRuleR
 }
 
 // HealthRules implements api.Fleet.
-func (b *Backend) HealthRules(ctx context.Context) (list []api.HealthRule, err error) {
+func (b *Backend) HealthRules(ctx context.Context) (list []v1.HealthRule, err error) {
 	states, err := b.ruleStates(ctx, "")
 	for _, r := range states {
 		s, definition := &r.status, definitionOf(r.Rule)
-		rule := api.HealthRule{
+		rule := v1.HealthRule{
 			Name: r.Name, HealthRuleRequest: definition.HealthRuleRequest(), Kind: v1.RuleKindHealth,
 			Raised: s.Firing, Pending: s.Pending, Full: s.Full, Warning: cmp.Or(r.warning(), r.gapWarning()),
 			Missed: s.Missed, Actions: s.Actions, ActionsFailed: s.ActionsFailed, ActionError: s.Error,

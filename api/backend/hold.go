@@ -113,7 +113,7 @@ func (h Holds) Resume(ctx context.Context, req *v1.ResumeRequest) error {
 	return h.Backend.changeDocument(ctx, hold.Name, hold.Name, func(text string) (string, error) {
 		record := hold.Parse(text)
 		if record.Since != int64(req.Since) {
-			return "", fmt.Errorf("the active hold began at %s: review it, and pass that time as since: %w", v1.Time(record.Since), api.ErrConflict)
+			return "", fmt.Errorf("the active hold began at %s: review it, and pass that time as since: %w", v1.Time(record.Since), v1.ErrConflict)
 		}
 		record.Resumed = true
 		record.Discard = req.Discard

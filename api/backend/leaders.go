@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -31,8 +31,8 @@ func settledViews(ctx context.Context, shards replicas, st *meta.State) (map[str
 
 // transferring reports whether a shard has no leader although all its nodes respond.
 func transferring(st *meta.State, views map[string][]rpc.ReplicaStatus) bool {
-	silent := func(r api.Replica) bool { return len(views[st.Nodes[r.Node].Peer()]) == 0 }
-	return slices.ContainsFunc(View(st, views), func(s api.Shard) bool {
+	silent := func(r v1.Replica) bool { return len(views[st.Nodes[r.Node].Peer()]) == 0 }
+	return slices.ContainsFunc(View(st, views), func(s v1.Shard) bool {
 		return s.Leader == "" && !slices.ContainsFunc(s.Replicas, silent)
 	})
 }

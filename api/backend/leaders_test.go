@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -23,10 +23,10 @@ type electingShard struct {
 func (s electingShard) Status(context.Context, bool) (map[string][]rpc.ReplicaStatus, error) {
 	views := map[string][]rpc.ReplicaStatus{}
 	for _, peer := range s.peers {
-		views[peer] = []rpc.ReplicaStatus{{Role: api.RoleVoter}}
+		views[peer] = []rpc.ReplicaStatus{{Role: v1.RoleVoter}}
 	}
 	if !time.Now().Before(s.elected) {
-		views[s.peers[0]][0].Role = api.RoleLeader
+		views[s.peers[0]][0].Role = v1.RoleLeader
 	}
 	return views, nil
 }

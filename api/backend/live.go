@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -45,7 +44,7 @@ func (b *Backend) serveTraffic() {
 }
 
 // Live implements api.Meter.
-func (b *Backend) Live(ctx context.Context, devices int) (api.Live, error) {
+func (b *Backend) Live(ctx context.Context, devices int) (v1.Live, error) {
 	asked := make(chan []noderpc.Answer[measured], 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, trafficMax)
@@ -60,16 +59,16 @@ func (b *Backend) Live(ctx context.Context, devices int) (api.Live, error) {
 		}
 	}
 	if err != nil {
-		return api.Live{}, err
+		return v1.Live{}, err
 	}
 	out := liveOf(&st, answers)
-	out.Time, out.Devices = api.Time(clock.Micros(time.Now())), hottest(out.Nodes, answers, devices, b.Meta.State().Shards)
+	out.Time, out.Devices = v1.Time(clock.Micros(time.Now())), hottest(out.Nodes, answers, devices, b.Meta.State().Shards)
 	addUsage(&out, answers, devices)
 	return out, nil
 }
 
 // addUsage lists the leading n clients of each measure, and the leading addresses.
-func addUsage(out *api.Live, answers map[telemetry.NodeID]noderpc.Answer[measured], n int) {
+func addUsage(out *v1.Live, answers map[telemetry.NodeID]noderpc.Answer[measured], n int) {
 	var reports []usage.Report
 	for i := range out.Nodes {
 		reports = append(reports, answers[out.Nodes[i].ID].Value.Usage)
@@ -87,8 +86,8 @@ func addUsage(out *api.Live, answers map[telemetry.NodeID]noderpc.Answer[measure
 }
 
 // liveOf adds up what the nodes have measured.
-func liveOf(st *api.Status, answers map[telemetry.NodeID]noderpc.Answer[measured]) api.Live {
-	out := api.Live{
+func liveOf(st *v1.Status, answers map[telemetry.NodeID]noderpc.Answer[measured]) v1.Live {
+	out := v1.Live{
 		ClusterID: st.ClusterID, Node: st.Node, Window: traffic.Seconds,
 		Alarms: st.Alarms, AlarmDetails: st.AlarmDetails, Notices: st.Notices,
 	}
@@ -103,7 +102,7 @@ func liveOf(st *api.Status, answers map[telemetry.NodeID]noderpc.Answer[measured
 			}
 		}
 		all.Add(&own)
-		node := api.LiveNode{ID: n.ID, Zone: n.Zone, State: n.State, HTTP: n.HTTP, Clients: a.Value.Clients, Refused: a.Value.Refused, Traffic: trafficOf(&own), Backlog: n.Backlog}
+		node := v1.LiveNode{ID: n.ID, Zone: n.Zone, State: n.State, HTTP: n.HTTP, Clients: a.Value.Clients, Refused: a.Value.Refused, Traffic: trafficOf(&own), Backlog: n.Backlog}
 		if errors.Is(a.Err, noderpc.ErrUnknown) {
 			node.Error = "runs an older version"
 		} else if !asked || a.Err != nil {
@@ -123,32 +122,32 @@ func liveOf(st *api.Status, answers map[telemetry.NodeID]noderpc.Answer[measured
 		s := &st.Shards[i]
 		out.BacklogBytes += s.BacklogBytes
 		out.OpenAnomalies += answers[s.Leader].Value.Open[s.ID]
-		out.Shards = append(out.Shards, api.LiveShard{ID: s.ID, Leader: s.Leader, Traffic: trafficOf(&shards[i]), Lag: s.Committed - min(s.Committed, s.Applied), BacklogBytes: s.BacklogBytes})
+		out.Shards = append(out.Shards, v1.LiveShard{ID: s.ID, Leader: s.Leader, Traffic: trafficOf(&shards[i]), Lag: s.Committed - min(s.Committed, s.Applied), BacklogBytes: s.BacklogBytes})
 	}
 	return out
 }
 
-func carried(st *api.Status, id telemetry.NodeID) (leads, replicas int) {
+func carried(st *v1.Status, id telemetry.NodeID) (leads, replicas int) {
 	for i := range st.Shards {
 		if st.Shards[i].Leader == id {
 			leads++
 		}
-		if slices.ContainsFunc(st.Shards[i].Replicas, func(r api.Replica) bool { return r.Node == id }) {
+		if slices.ContainsFunc(st.Shards[i].Replicas, func(r v1.Replica) bool { return r.Node == id }) {
 			replicas++
 		}
 	}
 	return leads, replicas
 }
 
-func trafficOf(r *traffic.Rates) api.Traffic {
+func trafficOf(r *traffic.Rates) v1.Traffic {
 	o := &r.Outcomes
-	out := api.Traffic{
+	out := v1.Traffic{
 		Messages: rounded(o[telemetry.Applied] + o[telemetry.Duplicate] + o[telemetry.Quarantined]), Duplicate: rounded(o[telemetry.Duplicate]),
 		Quarantined: rounded(o[telemetry.Quarantined]), Failed: rounded(o[telemetry.Unknown] + o[telemetry.Refused]), Waiting: r.Waiting,
 	}
 	if len(r.Latencies) > 0 {
 		seconds := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1e6 }
-		out.Latency = &api.Latency{P50: seconds(r.Quantile(0.5)), P99: seconds(r.Quantile(0.99)), Max: seconds(r.Longest)}
+		out.Latency = &v1.Latency{P50: seconds(r.Quantile(0.5)), P99: seconds(r.Quantile(0.99)), Max: seconds(r.Longest)}
 	}
 	return out
 }
@@ -156,7 +155,7 @@ func trafficOf(r *traffic.Rates) api.Traffic {
 func rounded(rate float64) float64 { return math.Round(rate*100) / 100 }
 
 // hottest adds up what devices have sent to each node.
-func hottest(nodes []api.LiveNode, answers map[telemetry.NodeID]noderpc.Answer[measured], devices int, shards uint32) (out []api.HotDevice) {
+func hottest(nodes []v1.LiveNode, answers map[telemetry.NodeID]noderpc.Answer[measured], devices int, shards uint32) (out []v1.HotDevice) {
 	type seen struct {
 		place int // in all
 		node  telemetry.NodeID
@@ -177,7 +176,7 @@ func hottest(nodes []api.LiveNode, answers map[telemetry.NodeID]noderpc.Answer[m
 		}
 	}
 	for _, d := range traffic.Hottest(all, devices) {
-		out = append(out, api.HotDevice{ID: d.ID, Shard: telemetry.ShardOf(d.ID, max(1, shards)), Node: known[d.ID].node, Messages: rounded(d.Rate)})
+		out = append(out, v1.HotDevice{ID: d.ID, Shard: telemetry.ShardOf(d.ID, max(1, shards)), Node: known[d.ID].node, Messages: rounded(d.Rate)})
 	}
 	return out
 }

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
-	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/ingest/traffic"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -24,9 +24,9 @@ func took(shard telemetry.ShardID, messages int, each time.Duration, devices ...
 }
 
 func TestLiveFiguresAddUpAndNameWhoIsMissing(t *testing.T) {
-	st := api.Status{
-		Nodes:  []api.Node{{ID: "n0", Backlog: &backlog.State{HoursLeft: -1}}, {ID: "n1", Backlog: &backlog.State{HoursLeft: 7}}, {ID: "old"}, {ID: "slow"}, {ID: "dead"}},
-		Shards: []api.Shard{{ID: 0, Leader: "n1", BacklogBytes: 5}},
+	st := v1.Status{
+		Nodes:  []v1.Node{{ID: "n0", Backlog: &fill.State{HoursLeft: -1}}, {ID: "n1", Backlog: &fill.State{HoursLeft: 7}}, {ID: "old"}, {ID: "slow"}, {ID: "dead"}},
+		Shards: []v1.Shard{{ID: 0, Leader: "n1", BacklogBytes: 5}},
 	}
 	answers := map[telemetry.NodeID]noderpc.Answer[measured]{
 		"n0":   took(0, 90, time.Millisecond, traffic.Device{ID: "one", Rate: 5}, traffic.Device{ID: "spread", Rate: 3}),
@@ -44,7 +44,7 @@ func TestLiveFiguresAddUpAndNameWhoIsMissing(t *testing.T) {
 	if !l.Partial || l.Nodes[0].Error != "" || l.Nodes[2].Error != "runs an older version" || l.Nodes[3].Error != "is not responding" || l.Nodes[4].Error != "is not responding" {
 		t.Errorf("nodes %+v", l.Nodes)
 	}
-	if got, want := hottest(l.Nodes, answers, 1, 1), []api.HotDevice{{ID: "spread", Node: "n1", Messages: 7}}; !slices.Equal(got, want) {
+	if got, want := hottest(l.Nodes, answers, 1, 1), []v1.HotDevice{{ID: "spread", Node: "n1", Messages: 7}}; !slices.Equal(got, want) {
 		t.Errorf("hottest %v, want %v", got, want)
 	}
 }

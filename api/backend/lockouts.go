@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/access"
@@ -59,7 +60,7 @@ func (b *Backend) deviceLockouts(ctx context.Context) (list []string, _ error) {
 	if logins.Unproven > 0 {
 		list = append(list, fmt.Sprintf("%d connected MQTT clients have not logged in, such as %s", logins.Unproven, strings.Join(logins.Some, ", ")))
 	}
-	if err := b.missRights(ctx); errors.Is(err, api.ErrConflict) {
+	if err := b.missRights(ctx); errors.Is(err, v1.ErrConflict) {
 		list = append(list, "some clients may use topics that no enforced policy allows: see sluice policy list and sluice policy refusals")
 	} else if err != nil {
 		return nil, err

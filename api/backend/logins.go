@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
@@ -32,13 +33,13 @@ func (b *Backend) serveLogins() {
 }
 
 // DeviceLogins implements api.Logins.
-func (b *Backend) DeviceLogins(ctx context.Context) (api.DeviceLogins, error) {
+func (b *Backend) DeviceLogins(ctx context.Context) (v1.DeviceLogins, error) {
 	text := b.Documents.Texts(ctx, devices.Settings)[devices.Settings]
 	mode, err := devices.ParseMode(text)
 	if err != nil {
-		return api.DeviceLogins{}, err
+		return v1.DeviceLogins{}, err
 	}
-	out := api.DeviceLogins{Mode: string(mode), Some: []string{}}
+	out := v1.DeviceLogins{Mode: string(mode), Some: []string{}}
 	if text == devices.LearnUsers {
 		out.Mode = text
 	}
@@ -63,7 +64,7 @@ func (b *Backend) missRights(ctx context.Context) error {
 	}
 	for name, text := range texts {
 		if rules, _ := policy.Describe(text); rules > 0 && !policy.Auto(text) {
-			return fmt.Errorf("policy %s is a dry run and grants nothing, so devices would be confined to their own topics: enforce it, or set force: %w", name, api.ErrConflict)
+			return fmt.Errorf("policy %s is a dry run and grants nothing, so devices would be confined to their own topics: enforce it, or set force: %w", name, v1.ErrConflict)
 		}
 	}
 	all, err := b.Refusals(ctx, "")
@@ -75,17 +76,17 @@ func (b *Backend) missRights(ctx context.Context) error {
 		clients[all[i].Client] = true
 	}
 	return fmt.Errorf("%d clients would be denied access outside their default permissions, for example %s: %s %s. Add the rules listed by `sluice policy refusals`, or set force: %w",
-		len(clients), all[0].Client, all[0].Action, all[0].Topic, api.ErrConflict)
+		len(clients), all[0].Client, all[0].Action, all[0].Topic, v1.ErrConflict)
 }
 
 // SetDeviceLogins implements api.Logins.
 func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) error {
 	m, err := devices.ParseMode(mode)
 	if err != nil {
-		return fmt.Errorf("%w: %w", err, api.ErrInvalid)
+		return fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 	}
 	if err := feature.Require(b.Meta.State().Feature, feature.Credentials, "credentials"); err != nil {
-		return kindError{err, api.ErrConflict}
+		return kindError{err, v1.ErrConflict}
 	}
 	if m == devices.Required && !force {
 		now, err := b.DeviceLogins(ctx)
@@ -94,7 +95,7 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 		}
 		if now.Unproven > 0 {
 			return fmt.Errorf("%d connected clients have not presented a device credential and would be locked out, for example %s: register them, let them reconnect in learn mode, or set force: %w",
-				now.Unproven, strings.Join(now.Some, ", "), api.ErrConflict)
+				now.Unproven, strings.Join(now.Some, ", "), v1.ErrConflict)
 		}
 		if err := b.missRights(ctx); err != nil {
 			return err
@@ -106,7 +107,7 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 	}
 	if mode == devices.LearnUsers {
 		if err := feature.Require(b.Meta.State().Feature, feature.Version12, "learning by user name"); err != nil {
-			return kindError{err, api.ErrConflict}
+			return kindError{err, v1.ErrConflict}
 		}
 		text = mode
 	}

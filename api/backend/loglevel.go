@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -21,14 +21,14 @@ import (
 // logLevelForMax keeps a typing error from being for ever.
 const logLevelForMax = 30 * 24 * time.Hour
 
-var logLevel = noderpc.Method[api.LogChange, api.LogLevel]{Name: "log level"}
+var logLevel = noderpc.Method[v1.LogChange, v1.LogLevel]{Name: "log level"}
 
 func (b *Backend) serveLogLevel() {
-	logLevel.Handle(b.Nodes, func(_ context.Context, c api.LogChange) (api.LogLevel, error) { return b.logLevel(&c) })
+	logLevel.Handle(b.Nodes, func(_ context.Context, c v1.LogChange) (v1.LogLevel, error) { return b.logLevel(&c) })
 }
 
 // logLevel changes this node's own log, unless c has no level, and says what it writes.
-func (b *Backend) logLevel(c *api.LogChange) (out api.LogLevel, err error) {
+func (b *Backend) logLevel(c *v1.LogChange) (out v1.LogLevel, err error) {
 	if b.Log == nil {
 		return out, errors.New("the node does not control this process's logger")
 	}
@@ -49,7 +49,7 @@ func (b *Backend) logLevel(c *api.LogChange) (out api.LogLevel, err error) {
 	level, until := b.Log.Level()
 	out.Level = strings.ToLower(level.String())
 	if !until.IsZero() {
-		t := api.Time(clock.Micros(until))
+		t := v1.Time(clock.Micros(until))
 		out.Until = &t
 	}
 	return out, nil
@@ -57,17 +57,17 @@ func (b *Backend) logLevel(c *api.LogChange) (out api.LogLevel, err error) {
 
 // LogLevels implements api.Logs. It asks the members that gossip knows, so that it works
 // without a quorum and before there is a cluster.
-func (b *Backend) LogLevels(ctx context.Context, change *api.LogChange) ([]api.LogLevel, error) {
+func (b *Backend) LogLevels(ctx context.Context, change *v1.LogChange) ([]v1.LogLevel, error) {
 	members := b.Members()
 	if change == nil {
-		change = &api.LogChange{}
+		change = &v1.LogChange{}
 	} else {
 		if _, _, err := readLogChange(change); err != nil {
 			return nil, err
 		}
 		for _, id := range change.Nodes {
 			if !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Node == id }) {
-				return nil, fmt.Errorf("unknown node %s: %w", id, api.ErrInvalid)
+				return nil, fmt.Errorf("unknown node %s: %w", id, v1.ErrInvalid)
 			}
 		}
 		if len(change.Nodes) > 0 {
@@ -80,7 +80,7 @@ func (b *Backend) LogLevels(ctx context.Context, change *api.LogChange) ([]api.L
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportMax)
 	defer cancel()
-	out := make([]api.LogLevel, len(members))
+	out := make([]v1.LogLevel, len(members))
 	for i, a := range logLevel.AskAll(ctx, b.Nodes, peers, *change) {
 		out[i] = a.Value
 		out[i].Node = members[i].Node
@@ -90,17 +90,17 @@ func (b *Backend) LogLevels(ctx context.Context, change *api.LogChange) ([]api.L
 			out[i].Error = obs.OneLine(a.Err.Error())
 		}
 	}
-	slices.SortFunc(out, func(x, y api.LogLevel) int { return cmp.Compare(x.Node, y.Node) })
+	slices.SortFunc(out, func(x, y v1.LogLevel) int { return cmp.Compare(x.Node, y.Node) })
 	return out, nil
 }
 
-func readLogChange(c *api.LogChange) (level slog.Level, while time.Duration, err error) {
+func readLogChange(c *v1.LogChange) (level slog.Level, while time.Duration, err error) {
 	if level, err = obs.ParseLevel(c.Level); err != nil {
-		return level, 0, fmt.Errorf("%w: %w", err, api.ErrInvalid)
+		return level, 0, fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 	}
 	if c.For != "" {
 		if while, err = duration.Parse(c.For); err != nil || while < time.Second || while > logLevelForMax {
-			return level, 0, fmt.Errorf("invalid duration %q in field for: use 1s to 30d, or omit it: %w", c.For, api.ErrInvalid)
+			return level, 0, fmt.Errorf("invalid duration %q in field for: use 1s to 30d, or omit it: %w", c.For, v1.ErrInvalid)
 		}
 	}
 	return level, while, nil

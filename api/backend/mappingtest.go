@@ -51,7 +51,7 @@ func (b *Backend) serveMappingTests() {
 // TestMapping implements api.MappingTester.
 func (b *Backend) TestMapping(ctx context.Context, req *v1.MappingTestRequest, withPayloads bool) (v1.MappingTest, error) {
 	if !telemetry.ValidDeviceID(req.Name) {
-		return v1.MappingTest{}, fmt.Errorf("invalid mapping name %.140q: use letters, digits and . _ : @ = ~ -: %w", req.Name, api.ErrInvalid)
+		return v1.MappingTest{}, fmt.Errorf("invalid mapping name %.140q: use letters, digits and . _ : @ = ~ -: %w", req.Name, v1.ErrInvalid)
 	}
 	q := mappingTestQuery{Name: req.Name, WithPayloads: withPayloads}
 	q.Before = b.Documents.Texts(ctx, meta.Mappings)
@@ -61,7 +61,7 @@ func (b *Backend) TestMapping(ctx context.Context, req *v1.MappingTestRequest, w
 	if req.Rules != "" {
 		q.After[req.Name] = req.Rules
 		if err := b.Mapper.CheckOne(q.After, req.Name); err != nil {
-			return v1.MappingTest{}, kindError{err, api.ErrInvalid}
+			return v1.MappingTest{}, kindError{err, v1.ErrInvalid}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, mappingTestTimeout)

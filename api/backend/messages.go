@@ -66,14 +66,14 @@ func (b *Backend) serveWatches() {
 // WatchMessages implements api.Messages.
 func (b *Backend) WatchMessages(ctx context.Context, q api.MessageQuery) (list v1.MessageList, position []byte, err error) {
 	if strings.HasPrefix(q.Filter, "$") { // requests on them carry credentials
-		return list, nil, kindError{fmt.Errorf("filter %.200q begins with $: reserved topics cannot be watched", q.Filter), api.ErrInvalid}
+		return list, nil, kindError{fmt.Errorf("filter %.200q begins with $: reserved topics cannot be watched", q.Filter), v1.ErrInvalid}
 	}
 	if err := broker.CheckFilter(q.Filter); err != nil {
-		return list, nil, kindError{err, api.ErrInvalid}
+		return list, nil, kindError{err, v1.ErrInvalid}
 	}
 	var after map[telemetry.NodeID]tap.Position
 	if q.Position != nil && json.Unmarshal(q.Position, &after) != nil {
-		return list, nil, kindError{errors.New("invalid cursor: omit it to start over"), api.ErrInvalid}
+		return list, nil, kindError{errors.New("invalid cursor: omit it to start over"), v1.ErrInvalid}
 	}
 	next, err := b.readWatches(ctx, &list, q, after)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -16,13 +16,13 @@ import (
 func (b *Backend) Ready(context.Context) error { return b.Deps.Ready() }
 
 // Init implements api.Cluster: the one act that makes a cluster.
-func (b *Backend) Init(ctx context.Context, req api.InitRequest) error { return b.Deps.Init(ctx, req) }
+func (b *Backend) Init(ctx context.Context, req v1.InitRequest) error { return b.Deps.Init(ctx, req) }
 
 // SetReplicas implements api.Cluster.
 func (b *Backend) SetReplicas(ctx context.Context, replicas int) error {
 	return b.Guard.Do(ctx, func(v *guard.View) (_ []meta.Command, err error) {
 		if replicas >= 1 && replicas <= meta.ReplicasMax && replicas != v.State.Replicas { // the meta group refuses other numbers
-			err = b.allowed(ctx, v, api.RebalanceQuery{Replicas: replicas})
+			err = b.allowed(ctx, v, v1.RebalanceQuery{Replicas: replicas})
 		}
 		return []meta.Command{meta.SetReplicas{Replicas: replicas}}, err
 	})
@@ -47,7 +47,7 @@ func (b *Backend) EndDrain(ctx context.Context, id telemetry.NodeID) error {
 
 func (b *Backend) setDraining(ctx context.Context, id telemetry.NodeID, draining bool) error {
 	if _, ok := b.Meta.State().Nodes[id]; !ok {
-		return fmt.Errorf("node %s: %w", id, api.ErrNotFound)
+		return fmt.Errorf("node %s: %w", id, v1.ErrNotFound)
 	}
 	return b.Decide(ctx, meta.SetDraining{Node: id, Draining: draining}) // always safe: the node goes on voting
 }
@@ -65,7 +65,7 @@ func (b *Backend) ForceEvict(ctx context.Context, id telemetry.NodeID) error {
 func (b *Backend) evict(ctx context.Context, id telemetry.NodeID, may func(*guard.View, telemetry.NodeID) error) error {
 	n, ok := b.Meta.State().Nodes[id]
 	if !ok {
-		return fmt.Errorf("node %s: %w", id, api.ErrNotFound)
+		return fmt.Errorf("node %s: %w", id, v1.ErrNotFound)
 	}
 	judge := func(v *guard.View) ([]meta.Command, error) {
 		if v.State.Evicted[n.Peer()] {
@@ -78,7 +78,7 @@ func (b *Backend) evict(ctx context.Context, id telemetry.NodeID, may func(*guar
 			}
 		}
 		if busy > 0 && b.Alive(n.Peer()) {
-			return nil, fmt.Errorf("node %s is alive and has %d replicas: remove it with `sluice nodes remove %s`, or stop it first: %w", id, busy, id, api.ErrConflict)
+			return nil, fmt.Errorf("node %s is alive and has %d replicas: remove it with `sluice nodes remove %s`, or stop it first: %w", id, busy, id, v1.ErrConflict)
 		}
 		return []meta.Command{meta.Evict{Peer: n.Peer()}}, may(v, id)
 	}
@@ -105,21 +105,21 @@ func (b *Backend) evict(ctx context.Context, id telemetry.NodeID, may func(*guar
 }
 
 // Ledger implements api.Cluster.
-func (b *Backend) Ledger(ctx context.Context) (api.Ledger, error) {
+func (b *Backend) Ledger(ctx context.Context) (v1.Ledger, error) {
 	counts, err := b.Shards.Counts(ctx)
 	if err != nil {
-		return api.Ledger{}, err
+		return v1.Ledger{}, err
 	}
-	out := api.Ledger{Shards: []api.ShardLedger{}}
+	out := v1.Ledger{Shards: []v1.ShardLedger{}}
 	for id, c := range counts {
-		l := api.LedgerCounts{Applied: c.Applied, Duplicate: c.Duplicate, Quarantined: c.Quarantined, Flushed: c.Flushed, Pending: c.Applied - c.Flushed, Repeats: c.Repeats}
+		l := v1.LedgerCounts{Applied: c.Applied, Duplicate: c.Duplicate, Quarantined: c.Quarantined, Flushed: c.Flushed, Pending: c.Applied - c.Flushed, Repeats: c.Repeats}
 		l.Received = l.Applied + l.Duplicate + l.Quarantined
-		out.Shards = append(out.Shards, api.ShardLedger{ID: id, LedgerCounts: l})
+		out.Shards = append(out.Shards, v1.ShardLedger{ID: id, LedgerCounts: l})
 		out.Totals.Add(l)
 	}
 	for _, r := range b.Reports(ctx) {
-		out.Totals.Add(api.LedgerCounts{Received: r.Refused, Refused: r.Refused})
+		out.Totals.Add(v1.LedgerCounts{Received: r.Refused, Refused: r.Refused})
 	}
-	slices.SortFunc(out.Shards, func(x, y api.ShardLedger) int { return cmp.Compare(x.ID, y.ID) })
+	slices.SortFunc(out.Shards, func(x, y v1.ShardLedger) int { return cmp.Compare(x.ID, y.ID) })
 	return out, nil
 }

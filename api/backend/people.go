@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
@@ -22,10 +21,10 @@ const userBytesMax = 512
 // LogOut implements api.Users.
 func (b *Backend) LogOut(ctx context.Context, user string) error {
 	if len(user) > userBytesMax {
-		return fmt.Errorf("the name of the user has %d bytes, the limit is %d: %w", len(user), userBytesMax, api.ErrInvalid)
+		return fmt.Errorf("the name of the user has %d bytes, the limit is %d: %w", len(user), userBytesMax, v1.ErrInvalid)
 	}
 	if b.Documents.Texts(ctx, token.Kind)[user] != "" {
-		return fmt.Errorf("%s is the name of a token: revoke it with sluice token revoke, or name the user by subject: %w", user, api.ErrInvalid)
+		return fmt.Errorf("%s is the name of a token: revoke it with sluice token revoke, or name the user by subject: %w", user, v1.ErrInvalid)
 	}
 	now := clock.Now()
 	memory := max(people.LogoutMemory, b.SessionLifetime)

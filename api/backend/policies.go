@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -21,15 +21,15 @@ import (
 var refusals = noderpc.Method[string, []policy.Refusal]{Name: "refusals", Bulk: true}
 
 // Policies implements api.Policies.
-func (b *Backend) Policies(ctx context.Context) ([]api.Policy, error) {
+func (b *Backend) Policies(ctx context.Context) ([]v1.Policy, error) {
 	texts := b.Documents.Texts(ctx, policy.Kind)
-	out := make([]api.Policy, 0, len(texts))
+	out := make([]v1.Policy, 0, len(texts))
 	_, allDry := policy.Open(texts)
 	allDry = allDry && b.Login.Mode() != devices.Required
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		rules, dry := policy.Describe(texts[name])
 		dry = dry && (allDry || !policy.Auto(texts[name]))
-		out = append(out, api.Policy{Name: name, Rules: rules, DryRun: dry, Text: texts[name]})
+		out = append(out, v1.Policy{Name: name, Rules: rules, DryRun: dry, Text: texts[name]})
 	}
 	return out, nil
 }
@@ -37,7 +37,7 @@ func (b *Backend) Policies(ctx context.Context) ([]api.Policy, error) {
 // PutPolicy implements api.Policies.
 func (b *Backend) PutPolicy(ctx context.Context, name, text string) error {
 	if b.suspendsPolicy(b.Documents.Texts(ctx, policy.Kind), name, text) {
-		return fmt.Errorf("policy %s is enforced, and a dry run would end that: try the new rules under another name, or remove the policy first: %w", name, api.ErrConflict)
+		return fmt.Errorf("policy %s is enforced, and a dry run would end that: try the new rules under another name, or remove the policy first: %w", name, v1.ErrConflict)
 	}
 	return b.storePolicy(ctx, name, text)
 }
@@ -63,13 +63,13 @@ func (b *Backend) enforces(texts map[string]string, name string) bool {
 
 func (b *Backend) storePolicy(ctx context.Context, name, text string) error {
 	if !telemetry.ValidDeviceID(name) {
-		return fmt.Errorf("invalid policy name %q: use letters, digits and . _ : @ = ~ -: %w", name, api.ErrInvalid)
+		return fmt.Errorf("invalid policy name %q: use letters, digits and . _ : @ = ~ -: %w", name, v1.ErrInvalid)
 	}
 	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	if err := feature.Require(b.Meta.State().Feature, policy.Level(text), "policies with store or own_topics"); err != nil {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	return b.changeDocument(ctx, policy.Kind, name, replace(text))
 }
@@ -80,12 +80,12 @@ func (b *Backend) RemovePolicy(ctx context.Context, name string) error {
 }
 
 // Explain implements api.Policies.
-func (b *Backend) Explain(ctx context.Context, who auth.Client, action auth.Action, topic string) (policy.Explanation, error) {
+func (b *Backend) Explain(ctx context.Context, who auth.Client, action auth.Action, topic string) (auth.Explanation, error) {
 	subject := policy.Subject{Client: who, Fleet: map[string]string{}}
 	if who.Device != "" {
 		a, err := b.Shards.Attributes(ctx, who.Device)
-		if err != nil && !errors.Is(err, api.ErrNotFound) {
-			return policy.Explanation{}, err
+		if err != nil && !errors.Is(err, v1.ErrNotFound) {
+			return auth.Explanation{}, err
 		}
 		for _, x := range a.Attributes {
 			if strings.HasPrefix(x.Key, telemetry.FleetPrefix) {
@@ -97,15 +97,15 @@ func (b *Backend) Explain(ctx context.Context, who auth.Client, action auth.Acti
 }
 
 // Refusals implements api.Policies.
-func (b *Backend) Refusals(ctx context.Context, client string) (out []api.Refusal, err error) {
+func (b *Backend) Refusals(ctx context.Context, client string) (out []v1.Refusal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectionsMax)
 	defer cancel()
 	for _, part := range refusals.AskAll(ctx, b.Nodes, b.reachable(), client) {
 		for _, r := range part.Value {
-			out = append(out, api.Refusal{Client: r.Client, Identity: r.Identity, Action: r.Action, Topic: r.Topic, DryRun: r.DryRun,
-				Rule: r.Rule, Missing: r.Missing, Count: r.Count, Last: api.Time(r.Last)})
+			out = append(out, v1.Refusal{Client: r.Client, Identity: r.Identity, Action: r.Action, Topic: r.Topic, DryRun: r.DryRun,
+				Rule: r.Rule, Missing: r.Missing, Count: r.Count, Last: v1.Time(r.Last)})
 		}
 	}
-	slices.SortFunc(out, func(x, y api.Refusal) int { return int(y.Last - x.Last) })
+	slices.SortFunc(out, func(x, y v1.Refusal) int { return int(y.Last - x.Last) })
 	return out, nil
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/auth/trust"
 	"github.com/sluice-iot/sluice/device/credentials"
@@ -23,11 +23,11 @@ import (
 )
 
 // Templates implements api.Provisioning.
-func (b *Backend) Templates(ctx context.Context) ([]api.Template, error) {
+func (b *Backend) Templates(ctx context.Context) ([]v1.Template, error) {
 	texts := b.Documents.Texts(ctx, provision.TemplatesKind)
-	out := make([]api.Template, 0, len(texts))
+	out := make([]v1.Template, 0, len(texts))
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
-		t := api.Template{Name: name, Text: texts[name]}
+		t := v1.Template{Name: name, Text: texts[name]}
 		if parsed, err := provision.ParseTemplate(texts[name]); err == nil { // else it is of a later version
 			t.Needed, t.Optional = parsed.Parameters()
 		}
@@ -42,7 +42,7 @@ func (b *Backend) PutTemplate(ctx context.Context, name, text string) error {
 		policies := b.Documents.Texts(ctx, policy.Kind)
 		for _, p := range t.PolicyNames() {
 			if _, ok := policies[p]; !ok {
-				return fmt.Errorf("PolicyName %q: no such policy. Create it first (sluice policy set, or sluice policy import for an AWS policy); its rules can select {fleet.policy: %s}: %w", p, p, api.ErrInvalid)
+				return fmt.Errorf("PolicyName %q: no such policy. Create it first (sluice policy set, or sluice policy import for an AWS policy); its rules can select {fleet.policy: %s}: %w", p, p, v1.ErrInvalid)
 			}
 		}
 	}
@@ -54,12 +54,12 @@ func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
 	now := clock.Now()
 	for id, text := range b.Documents.Texts(ctx, provision.ClaimsKind) {
 		if c, err := provision.ParseClaim(id, text); err == nil && c.Template == name && c.Over(now) == "" {
-			return fmt.Errorf("claim %s uses template %s: revoke it first: %w", id, name, api.ErrConflict)
+			return fmt.Errorf("claim %s uses template %s: revoke it first: %w", id, name, v1.ErrConflict)
 		}
 	}
 	for authority, text := range b.Documents.Texts(ctx, trust.Kind) {
 		if trust.Describe(text).Template == name {
-			return fmt.Errorf("template %s is used by CA %s: assign the CA another template (sluice ca add), or remove the CA first: %w", name, authority, api.ErrConflict)
+			return fmt.Errorf("template %s is used by CA %s: assign the CA another template (sluice ca add), or remove the CA first: %w", name, authority, v1.ErrConflict)
 		}
 	}
 	return b.removeDocument(ctx, provision.TemplatesKind, "template", name)
@@ -67,7 +67,7 @@ func (b *Backend) RemoveTemplate(ctx context.Context, name string) error {
 
 func (b *Backend) hasTemplate(ctx context.Context, name string) error {
 	if _, ok := b.Documents.Texts(ctx, provision.TemplatesKind)[name]; !ok {
-		return fmt.Errorf("template %q does not exist: create it first (sluice template set %s FILE): %w", name, name, api.ErrInvalid)
+		return fmt.Errorf("template %q does not exist: create it first (sluice template set %s FILE): %w", name, name, v1.ErrInvalid)
 	}
 	return nil
 }
@@ -86,13 +86,13 @@ func (b *Backend) provisioned(ctx context.Context, template string, c *x509.Cert
 }
 
 // Claims implements api.Provisioning.
-func (b *Backend) Claims(ctx context.Context) ([]api.Claim, error) {
+func (b *Backend) Claims(ctx context.Context) ([]v1.Claim, error) {
 	texts := b.Documents.Texts(ctx, provision.ClaimsKind)
 	brought, err := b.registry().Claims(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("count devices per claim: %w", err)
 	}
-	out := make([]api.Claim, 0, len(texts))
+	out := make([]v1.Claim, 0, len(texts))
 	for _, id := range slices.Sorted(maps.Keys(texts)) {
 		c, err := provision.ParseClaim(id, texts[id])
 		if err != nil {
@@ -105,12 +105,12 @@ func (b *Backend) Claims(ctx context.Context) ([]api.Claim, error) {
 	return out, nil
 }
 
-func describeClaim(c *provision.Claim) api.Claim {
+func describeClaim(c *provision.Claim) v1.Claim {
 	method := "code"
 	if c.Method == credentials.Certificate {
 		method = "certificate"
 	}
-	return api.Claim{Name: c.ID, Template: c.Template, Method: method, Created: api.Time(c.Created.UnixMicro()), Expires: api.Time(c.Expires.UnixMicro()),
+	return v1.Claim{Name: c.ID, Template: c.Template, Method: method, Created: v1.Time(c.Created.UnixMicro()), Expires: v1.Time(c.Expires.UnixMicro()),
 		Devices: c.Devices, Rate: c.Rate, Again: c.Again, Note: c.Note}
 }
 
@@ -121,11 +121,11 @@ const (
 )
 
 // CreateClaim implements api.Provisioning.
-func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out api.NewClaim, err error) {
+func (b *Backend) CreateClaim(ctx context.Context, req v1.ClaimRequest) (out v1.NewClaim, err error) {
 	c := provision.Claim{ID: cmp.Or(req.Name, strings.ToLower(rand.Text()[:8])), Template: req.Template, Created: clock.Now().UTC().Truncate(time.Second),
 		Devices: req.Devices, Rate: cmp.Or(req.Rate, provision.RateDefault), Again: req.Again, Note: req.Note}
 	if !telemetry.ValidDeviceID(c.ID) {
-		return out, fmt.Errorf("invalid claim name %q: use letters, digits and . _ : @ = ~ -: %w", c.ID, api.ErrInvalid)
+		return out, fmt.Errorf("invalid claim name %q: use letters, digits and . _ : @ = ~ -: %w", c.ID, v1.ErrInvalid)
 	}
 	if err := b.hasTemplate(ctx, c.Template); err != nil {
 		return out, err
@@ -137,7 +137,7 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 	}
 	if req.Expires != "" {
 		if life, err = duration.Parse(req.Expires); err != nil || life < time.Minute || life > claimLifeMax {
-			return out, fmt.Errorf("invalid expires %q: use a duration from 1m to 3660d, such as 5m or 90d: %w", req.Expires, api.ErrInvalid)
+			return out, fmt.Errorf("invalid expires %q: use a duration from 1m to 3660d, such as 5m or 90d: %w", req.Expires, v1.ErrInvalid)
 		}
 	}
 	c.Expires = c.Created.Add(life)
@@ -156,7 +156,7 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 	}
 	err = b.Documents.Change(ctx, provision.ClaimsKind, c.ID, func(old string) (string, error) {
 		if old != "" {
-			return "", fmt.Errorf("claim %s already exists: choose another name, or revoke it: %w", c.ID, api.ErrInvalid)
+			return "", fmt.Errorf("claim %s already exists: choose another name, or revoke it: %w", c.ID, v1.ErrInvalid)
 		}
 		return c.Text(), nil
 	})
@@ -169,12 +169,12 @@ func (b *Backend) CreateClaim(ctx context.Context, req api.ClaimRequest) (out ap
 	return out, nil
 }
 
-func (b *Backend) claimCertificate(ctx context.Context, req *api.ClaimRequest, c *provision.Claim, out *api.NewClaim, life time.Duration) (err error) {
+func (b *Backend) claimCertificate(ctx context.Context, req *v1.ClaimRequest, c *provision.Claim, out *v1.NewClaim, life time.Duration) (err error) {
 	c.Method = credentials.Certificate
 	if req.Issue {
 		issued, err := b.Provision.Shared(ctx, life)
 		if err != nil {
-			return kindError{err, api.ErrInvalid}
+			return kindError{err, v1.ErrInvalid}
 		}
 		out.Certificate, out.Key = issued.PEM, issued.Key
 		c.Digest, err = credentials.ParseFingerprint(issued.ID)
@@ -183,13 +183,13 @@ func (b *Backend) claimCertificate(ctx context.Context, req *api.ClaimRequest, c
 	if req.Certificate == "" {
 		c.Digest, err = credentials.ParseFingerprint(req.Fingerprint)
 		if err != nil {
-			return kindError{err, api.ErrInvalid}
+			return kindError{err, v1.ErrInvalid}
 		}
 		return nil
 	}
 	leaf, err := pemfile.Leaf([]byte(req.Certificate))
 	if err != nil {
-		return kindError{err, api.ErrInvalid}
+		return kindError{err, v1.ErrInvalid}
 	}
 	c.Digest = credentials.OfCertificate(leaf.Raw).Digest
 	return nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -26,12 +25,12 @@ const (
 // PruneSessions implements api.Cleanup.
 func (b *Backend) PruneSessions(ctx context.Context, req *v1.PruneSessions) (out v1.PrunedSessions, err error) {
 	if req.Prefix+req.Contains+req.OfflineFor == "" {
-		return out, kindError{errors.New("select sessions by a prefix, a substring or their time offline; 0s selects all"), api.ErrInvalid}
+		return out, kindError{errors.New("select sessions by a prefix, a substring or their time offline; 0s selects all"), v1.ErrInvalid}
 	}
 	var offline time.Duration
 	if req.OfflineFor != "" {
 		if offline, err = duration.Parse(req.OfflineFor); err != nil || offline < 0 {
-			return out, kindError{fmt.Errorf("invalid time offline %.80q: use a duration such as 12h or 2d", req.OfflineFor), api.ErrInvalid}
+			return out, kindError{fmt.Errorf("invalid time offline %.80q: use a duration such as 12h or 2d", req.OfflineFor), v1.ErrInvalid}
 		}
 	}
 	end, limit := b.endSessions, prunePage
@@ -100,7 +99,7 @@ func (b *Backend) endEachSession(ctx context.Context, sessions []session.Info, l
 		}
 		if len(now) == 0 || now[0].Connected || now[0].Epoch != listed.Epoch {
 			left[listed.Client] = true
-		} else if _, err := b.Disconnect(ctx, listed.Client, true); err != nil && !errors.Is(err, api.ErrNotFound) {
+		} else if _, err := b.Disconnect(ctx, listed.Client, true); err != nil && !errors.Is(err, v1.ErrNotFound) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -20,12 +21,12 @@ type quarantined interface {
 }
 
 // Quarantined implements api.Quarantine.
-func (b *Backend) Quarantined(ctx context.Context, q api.QuarantineQuery) ([]api.Quarantined, error) {
+func (b *Backend) Quarantined(ctx context.Context, q api.QuarantineQuery) ([]v1.Quarantined, error) {
 	byShard, err := b.Shards.Quarantined(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var out []api.Quarantined
+	var out []v1.Quarantined
 	for home, items := range byShard {
 		for _, m := range items {
 			a := describeQuarantined(home, &m)
@@ -34,14 +35,14 @@ func (b *Backend) Quarantined(ctx context.Context, q api.QuarantineQuery) ([]api
 			}
 		}
 	}
-	slices.SortFunc(out, func(x, y api.Quarantined) int {
+	slices.SortFunc(out, func(x, y v1.Quarantined) int {
 		return cmp.Or(cmp.Compare(y.Received, x.Received), strings.Compare(y.ID, x.ID))
 	})
 	return out[:min(q.Limit, len(out))], nil
 }
 
-func describeQuarantined(home telemetry.ShardID, m *quarantine.Message) api.Quarantined {
-	return api.Quarantined{ID: fmt.Sprintf("%d-%d", home, m.ID), Device: m.Device, Topic: m.Topic, Received: api.Time(m.Received), Reason: m.Reason, Payload: m.Payload}
+func describeQuarantined(home telemetry.ShardID, m *quarantine.Message) v1.Quarantined {
+	return v1.Quarantined{ID: fmt.Sprintf("%d-%d", home, m.ID), Device: m.Device, Topic: m.Topic, Received: v1.Time(m.Received), Reason: m.Reason, Payload: m.Payload}
 }
 
 // quarantined finds a message by the id that lists have.
@@ -50,7 +51,7 @@ func (b *Backend) quarantined(ctx context.Context, id string) (home telemetry.Sh
 	shard, err1 := strconv.ParseUint(s, 10, 32)
 	seq, err2 := strconv.ParseUint(q, 10, 64)
 	if !ok || err1 != nil || err2 != nil || shard > math.MaxUint32 {
-		return 0, m, fmt.Errorf("quarantined message %q: %w", id, api.ErrNotFound)
+		return 0, m, fmt.Errorf("quarantined message %q: %w", id, v1.ErrNotFound)
 	}
 	home = telemetry.ShardID(shard)
 	byShard, err := b.Shards.Quarantined(ctx)
@@ -59,7 +60,7 @@ func (b *Backend) quarantined(ctx context.Context, id string) (home telemetry.Sh
 	}
 	i := slices.IndexFunc(byShard[home], func(m quarantine.Message) bool { return m.ID == seq })
 	if i < 0 {
-		return 0, m, fmt.Errorf("quarantined message %s: %w", id, api.ErrNotFound)
+		return 0, m, fmt.Errorf("quarantined message %s: %w", id, v1.ErrNotFound)
 	}
 	return home, byShard[home][i], nil
 }

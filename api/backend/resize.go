@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/guard"
@@ -33,12 +34,12 @@ type Resizer struct {
 const leaderMax = time.Second
 
 // Sharding implements api.Resizer.
-func (r *Resizer) Sharding(ctx context.Context, to int) (out api.Sharding, err error) {
+func (r *Resizer) Sharding(ctx context.Context, to int) (out v1.Sharding, err error) {
 	asking, cancel := context.WithTimeout(ctx, leaderMax)
 	defer cancel()
 	synced := r.Meta.Sync(asking) == nil
 	st := r.Meta.State()
-	out = api.Sharding{Shards: int(st.Shards), Groups: len(st.Table), Failed: st.ResizeFailed, PauseMillis: r.LastPause().Milliseconds()}
+	out = v1.Sharding{Shards: int(st.Shards), Groups: len(st.Table), Failed: st.ResizeFailed, PauseMillis: r.LastPause().Milliseconds()}
 	if leader, ok := st.ByPeer(r.Meta.Leader()); ok {
 		out.Driver = string(leader.ID)
 	}
@@ -46,7 +47,7 @@ func (r *Resizer) Sharding(ctx context.Context, to int) (out api.Sharding, err e
 	case !synced && z == nil: // it may have begun, or ended
 		return out, &api.UnavailableError{Reason: "the cluster is not initialised, or no leader is responding: see `sluice status`"}
 	case z != nil:
-		out.Resize = &api.Resize{From: int(z.From), To: int(z.To), Phase: string(z.Phase), Failures: z.Failures, Failure: z.Why, Canceled: z.Canceled}
+		out.Resize = &v1.Resize{From: int(z.From), To: int(z.To), Phase: string(z.Phase), Failures: z.Failures, Failure: z.Why, Canceled: z.Canceled}
 		if !synced {
 			out.Resize.Waiting = "no cluster leader is responding"
 		} else if p, err := reshard.Told.Ask(asking, r.Nodes, r.Meta.Leader(), struct{}{}); err == nil && p.Phase == z.Phase {
@@ -62,17 +63,17 @@ func (r *Resizer) Sharding(ctx context.Context, to int) (out api.Sharding, err e
 func checkResize(st *meta.State, to int) error {
 	switch {
 	case to < 1 || to > meta.ShardsMax:
-		return fmt.Errorf("invalid shard count %d: use 1 to %d (16 to 24 per node): %w", to, meta.ShardsMax, api.ErrInvalid)
+		return fmt.Errorf("invalid shard count %d: use 1 to %d (16 to 24 per node): %w", to, meta.ShardsMax, v1.ErrInvalid)
 	case !st.Initialized():
 		return fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
 	}
 	if err := feature.Require(st.Feature, feature.Operations, "shard splits and merges"); err != nil {
-		return kindError{err, api.ErrConflict}
+		return kindError{err, v1.ErrConflict}
 	}
 	return nil
 }
 
-func (r *Resizer) plan(ctx context.Context, st *meta.State, to int) (*api.ResizePlan, error) {
+func (r *Resizer) plan(ctx context.Context, st *meta.State, to int) (*v1.ResizePlan, error) {
 	if err := checkResize(st, to); err != nil {
 		return nil, err
 	}
@@ -80,9 +81,9 @@ func (r *Resizer) plan(ctx context.Context, st *meta.State, to int) (*api.Resize
 	if err != nil {
 		return nil, err
 	}
-	out := &api.ResizePlan{
+	out := &v1.ResizePlan{
 		To: to, Added: p.Added, ReplicasPerNode: p.Replicas, Refusal: p.Refusal(),
-		Moving: api.ShardContent{Devices: p.Moving.Devices, Sessions: p.Moving.Sessions, Retained: p.Moving.Retained},
+		Moving: v1.ShardContent{Devices: p.Moving.Devices, Sessions: p.Moving.Sessions, Retained: p.Moving.Retained},
 	}
 	for _, s := range p.Before {
 		out.All.Devices, out.All.Sessions, out.All.Retained = out.All.Devices+s.Devices, out.All.Sessions+s.Sessions, out.All.Retained+s.Retained
@@ -119,7 +120,7 @@ func (r *Resizer) Resize(ctx context.Context, to int) error {
 			return nil, err
 		}
 		if why := p.Refusal(); why != "" {
-			return nil, kindError{errors.New(why), api.ErrConflict}
+			return nil, kindError{errors.New(why), v1.ErrConflict}
 		}
 		return []meta.Command{meta.BeginResize{From: st.Shards, To: uint32(to), Added: reshard.Added(st, uint32(to))}}, nil
 	})

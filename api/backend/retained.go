@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/shard/route"
@@ -22,9 +23,9 @@ const (
 )
 
 // Retained implements api.Retained.
-func (b *Backend) Retained(ctx context.Context, q api.RetainedQuery) ([]api.RetainedMessage, error) {
+func (b *Backend) Retained(ctx context.Context, q api.RetainedQuery) ([]v1.RetainedMessage, error) {
 	found, err := b.retained(ctx, q)
-	out := make([]api.RetainedMessage, len(found))
+	out := make([]v1.RetainedMessage, len(found))
 	for i, m := range found {
 		out[i] = describeRetained(m.Message, m.Size)
 	}
@@ -33,16 +34,16 @@ func (b *Backend) Retained(ctx context.Context, q api.RetainedQuery) ([]api.Reta
 
 func (b *Backend) retained(ctx context.Context, q api.RetainedQuery) ([]route.RetainedMessage, error) {
 	if err := broker.CheckFilter(q.Filter); err != nil {
-		return nil, kindError{err, api.ErrInvalid}
+		return nil, kindError{err, v1.ErrInvalid}
 	}
 	return b.Shards.ListRetained(ctx, q.Filter, q.After, q.Limit, q.Payload)
 }
 
-func describeRetained(m *session.Message, size int) api.RetainedMessage {
-	out := api.RetainedMessage{Topic: m.Topic, QoS: int(m.QoS), From: m.Origin}
+func describeRetained(m *session.Message, size int) v1.RetainedMessage {
+	out := v1.RetainedMessage{Topic: m.Topic, QoS: int(m.QoS), From: m.Origin}
 	out.SetPayload(m.Payload, size)
 	if m.Expires > 0 {
-		at := api.Time(m.Expires)
+		at := v1.Time(m.Expires)
 		out.Expires = &at
 	}
 	return out

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
@@ -95,7 +94,7 @@ func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dr
 	err := b.Documents.Change(ctx, retention.Kind, retention.Kind, func(text string) (string, error) {
 		old, next, err := b.editRetention(text, rule)
 		if out.Shortens = err == nil && old.ShortensAny(next); out.Shortens && !confirm {
-			err = fmt.Errorf("this change permanently deletes readings: preview it with dry_run=true, and apply it with confirm=true: %w", api.ErrConflict)
+			err = fmt.Errorf("this change permanently deletes readings: preview it with dry_run=true, and apply it with confirm=true: %w", v1.ErrConflict)
 		}
 		return next.Text(), err
 	})
@@ -110,7 +109,7 @@ func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dr
 func (b *Backend) editRetention(text string, rule v1.RetentionRule) (old, next retention.Rules, err error) {
 	s := retention.Selector{Sensor: rule.Sensor, Group: rule.Group}
 	if err := s.Check(); err != nil {
-		return nil, nil, kindError{err, api.ErrInvalid}
+		return nil, nil, kindError{err, v1.ErrInvalid}
 	}
 	if old, err = retention.Parse(text); err != nil {
 		return nil, nil, err
@@ -118,16 +117,16 @@ func (b *Backend) editRetention(text string, rule v1.RetentionRule) (old, next r
 	next = maps.Clone(old)
 	if rule.Keep == "" {
 		if delete(next, s); len(next) == len(old) {
-			return nil, nil, fmt.Errorf("retention rule for %v: %w", s, api.ErrNotFound)
+			return nil, nil, fmt.Errorf("retention rule for %v: %w", s, v1.ErrNotFound)
 		}
 		return old, next, nil
 	}
 	if next[s], err = retention.ParseKeep(rule.Keep); err != nil {
-		return nil, nil, kindError{err, api.ErrInvalid}
+		return nil, nil, kindError{err, v1.ErrInvalid}
 	}
 	if next[s] > b.retentionLimit() {
 		return nil, nil, fmt.Errorf("a rule cannot exceed store.retention, which deletes all readings after %[1]s: raise or remove store.retention on all nodes, "+
-			"set this rule, and then limit the other readings with `sluice retention set --keep %[1]s`: %[2]w", retention.FormatKeep(b.retentionLimit()), api.ErrConflict)
+			"set this rule, and then limit the other readings with `sluice retention set --keep %[1]s`: %[2]w", retention.FormatKeep(b.retentionLimit()), v1.ErrConflict)
 	}
 	return old, next, nil
 }
@@ -201,7 +200,7 @@ func (b *Backend) expiringBetween(ctx context.Context, id string, selectors []re
 		pairs[keeps(s.Sensor)] = true
 	}
 	for pair := range pairs {
-		q := store.Aggregate{Device: id, From: pair[0].Cutoff(now), To: pair[1].Cutoff(now), StepMicros: previewStep, Limit: api.ReadingsLimitMax}
+		q := store.Aggregate{Device: id, From: pair[0].Cutoff(now), To: pair[1].Cutoff(now), StepMicros: previewStep, Limit: v1.ReadingsLimitMax}
 		counts := map[string]uint64{}
 		for more := q.From < q.To; more; {
 			buckets, err := b.Buckets(ctx, q)
@@ -251,7 +250,7 @@ func (b *Backend) checkWholeRollups(ctx context.Context, d *telemetry.RangeDelet
 		if end < cutoff || errors.Is(err, store.ErrRolledUp) {
 			format := func(at int64) string { return time.UnixMicro(at).UTC().Format(time.RFC3339) }
 			return fmt.Errorf("readings of %q at %s have expired, and an hourly rollup can only be deleted whole: use %s or %s: %w",
-				d.Sensor, format(end), format(hour), format(hour+store.RollupStep), api.ErrInvalid)
+				d.Sensor, format(end), format(hour), format(hour+store.RollupStep), v1.ErrInvalid)
 		}
 		// Without rules, a deletion stays possible while the store is unreachable.
 		if err != nil && b.Meta.State().Settings[retention.Kind].Version > 0 {

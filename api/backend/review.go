@@ -204,7 +204,7 @@ func (d declared) PreviewMembers(ctx context.Context, group string, ids []string
 		}
 	}
 	change := apply.Change{SettingID: v1.SettingID{Kind: "group", Name: group}, OldName: group, Before: []byte("{}"), After: []byte("{}")}
-	if !member && len(ids) < api.DevicesMax { // a full request is one of many, and counting reads all devices
+	if !member && len(ids) < v1.DevicesMax { // a full request is one of many, and counting reads all devices
 		if n, err := d.CountDevices(ctx, api.DeviceQuery{Where: fmt.Sprintf("group = %q", group), Registered: true}); err == nil && n == len(moved) {
 			change.After = nil
 		}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
@@ -109,7 +108,7 @@ func (a *accessReview) attributesOf(ctx context.Context, identities []string) (m
 }
 
 func (a *accessReview) visitIdentities(ctx context.Context, identities []string) error {
-	for batch := range slices.Chunk(identities, api.DevicesMax) {
+	for batch := range slices.Chunk(identities, v1.DevicesMax) {
 		attributes, err := a.attributesOf(ctx, batch)
 		if err != nil {
 			return err
@@ -124,7 +123,7 @@ func (a *accessReview) visitIdentities(ctx context.Context, identities []string)
 }
 
 func (a *accessReview) visitConnected(ctx context.Context) error {
-	selection := session.Selection{Limit: api.DevicesMax, Connected: new(true), Whole: true}
+	selection := session.Selection{Limit: v1.DevicesMax, Connected: new(true), Whole: true}
 	for {
 		page, err := a.clients(ctx, &selection)
 		if err != nil {
@@ -148,7 +147,7 @@ func (a *accessReview) visitConnected(ctx context.Context) error {
 	}
 }
 
-func (a *accessReview) visitClient(c *api.MQTTClient, attributes map[string]string) {
+func (a *accessReview) visitClient(c *v1.MQTTClient, attributes map[string]string) {
 	who := identified(c.Identity)
 	who.ID = c.ID
 	if address, err := netip.ParseAddrPort(c.Address); err == nil {

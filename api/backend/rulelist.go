@@ -185,7 +185,7 @@ func (b *Backend) RuleDefinitions(ctx context.Context) (list []v1.Rule) {
 	return list
 }
 
-func noSuchRule(name string) error { return fmt.Errorf("rule %q: %w", name, api.ErrNotFound) }
+func noSuchRule(name string) error { return fmt.Errorf("rule %q: %w", name, v1.ErrNotFound) }
 
 // AlertRule implements api.AlertRules.
 func (b *Backend) AlertRule(ctx context.Context, name string) (v1.Rule, error) {
@@ -201,7 +201,7 @@ func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery
 	reason := rules.Reason(q.Reason)
 	switch {
 	case reason != "" && !slices.Contains(rules.Reasons, reason):
-		return nil, kindError{fmt.Errorf("unknown reason %.80q: use one of %v", reason, rules.Reasons), api.ErrInvalid}
+		return nil, kindError{fmt.Errorf("unknown reason %.80q: use one of %v", reason, rules.Reasons), v1.ErrInvalid}
 	case b.Documents.Texts(ctx, health.Settings)[q.Rule] == "":
 		return nil, noSuchRule(q.Rule)
 	case !b.hasAlerting():

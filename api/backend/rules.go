@@ -49,7 +49,7 @@ func (b *Backend) compileCurrent(name string, req *v1.RuleDefinition) (*rules.Ru
 	case r.Portable():
 		return b.compileRule(name, req, 0)
 	default:
-		return nil, kindError{err, api.ErrConflict}
+		return nil, kindError{err, v1.ErrConflict}
 	}
 }
 
@@ -75,7 +75,7 @@ func (b *Backend) compileRule(name string, req *v1.RuleDefinition, version int) 
 	}
 	r, err := rules.Compile(name, spec)
 	if err = cmp.Or(invalid, err); err != nil {
-		return nil, kindError{err, api.ErrInvalid}
+		return nil, kindError{err, v1.ErrInvalid}
 	}
 	return r, nil
 }

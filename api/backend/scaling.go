@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -50,7 +51,7 @@ func (b *Backend) loads(ctx context.Context) map[telemetry.NodeID]Load {
 func registered(st *meta.State, ids ...telemetry.NodeID) error {
 	for _, id := range ids {
 		if _, ok := st.Nodes[id]; !ok {
-			return kindError{fmt.Errorf("node %q is not in this cluster: see sluice nodes", id), api.ErrNotFound}
+			return kindError{fmt.Errorf("node %q is not in this cluster: see sluice nodes", id), v1.ErrNotFound}
 		}
 	}
 	return nil
@@ -66,7 +67,7 @@ func (b *Backend) ShedClients(ctx context.Context, id telemetry.NodeID, clients 
 	defer cancel()
 	n, err := shed.Ask(ctx, b.Nodes, st.Nodes[id].Peer(), clients)
 	if errors.Is(err, noderpc.ErrUnknown) {
-		return 0, fmt.Errorf("node %s runs an older version that cannot shed clients: upgrade it: %w", id, api.ErrConflict)
+		return 0, fmt.Errorf("node %s runs an older version that cannot shed clients: upgrade it: %w", id, v1.ErrConflict)
 	} else if err != nil {
 		return 0, &api.UnavailableError{Reason: fmt.Sprintf("node %s is not responding", id), Err: err}
 	}
@@ -85,7 +86,7 @@ func (b *Backend) MayStop(ctx context.Context, id telemetry.NodeID) error {
 // Leave implements api.Scaling.
 func (b *Backend) Leave(ctx context.Context, nodes []telemetry.NodeID) error {
 	return b.Guard.Do(ctx, func(v *guard.View) (drains []meta.Command, err error) {
-		if err := b.allowed(ctx, v, api.RebalanceQuery{Remove: nodes}); err != nil {
+		if err := b.allowed(ctx, v, v1.RebalanceQuery{Remove: nodes}); err != nil {
 			return nil, err
 		}
 		for _, id := range nodes {
@@ -98,27 +99,27 @@ func (b *Backend) Leave(ctx context.Context, nodes []telemetry.NodeID) error {
 }
 
 // allowed refuses what the dry run says would be refused.
-func (b *Backend) allowed(ctx context.Context, v *guard.View, q api.RebalanceQuery) error {
+func (b *Backend) allowed(ctx context.Context, v *guard.View, q v1.RebalanceQuery) error {
 	plan, err := b.plan(ctx, v, q)
 	if err == nil && plan.Refusal != "" {
-		return fmt.Errorf("%s: %w", plan.Refusal, api.ErrConflict)
+		return fmt.Errorf("%s: %w", plan.Refusal, v1.ErrConflict)
 	}
 	return err
 }
 
 // Rebalance implements api.Scaling.
-func (b *Backend) Rebalance(ctx context.Context, q api.RebalanceQuery) (api.Rebalance, error) {
+func (b *Backend) Rebalance(ctx context.Context, q v1.RebalanceQuery) (v1.Rebalance, error) {
 	v, err := b.Guard.View(ctx)
 	if err != nil {
-		return api.Rebalance{}, err
+		return v1.Rebalance{}, err
 	}
 	return b.plan(ctx, v, q)
 }
 
-func (b *Backend) plan(ctx context.Context, now *guard.View, q api.RebalanceQuery) (api.Rebalance, error) {
+func (b *Backend) plan(ctx context.Context, now *guard.View, q v1.RebalanceQuery) (v1.Rebalance, error) {
 	st, err := supposed(now.State, q)
 	if err != nil {
-		return api.Rebalance{}, err
+		return v1.Rebalance{}, err
 	}
 	p := planner{now: now, st: st, loads: b.loads(ctx)}
 	out := p.plan(q.Remove)
@@ -136,15 +137,15 @@ func (b *Backend) plan(ctx context.Context, now *guard.View, q api.RebalanceQuer
 }
 
 // supposed is the state with the nodes that a query adds, and its copies.
-func supposed(now *meta.State, q api.RebalanceQuery) (*meta.State, error) {
+func supposed(now *meta.State, q v1.RebalanceQuery) (*meta.State, error) {
 	if q.Replicas > meta.ReplicasMax || len(q.Add) > newNodesMax {
-		return nil, fmt.Errorf("a plan can have at most %d replicas and %d new nodes: %w", meta.ReplicasMax, newNodesMax, api.ErrInvalid)
+		return nil, fmt.Errorf("a plan can have at most %d replicas and %d new nodes: %w", meta.ReplicasMax, newNodesMax, v1.ErrInvalid)
 	}
 	st := *now
 	st.Nodes, st.Replicas = maps.Clone(now.Nodes), cmp.Or(q.Replicas, now.Replicas)
 	for i, zone := range q.Add {
 		if err := cluster.ValidateZone(zone); err != nil {
-			return nil, kindError{err, api.ErrInvalid}
+			return nil, kindError{err, v1.ErrInvalid}
 		}
 		id := telemetry.NodeID(fmt.Sprintf("new+%d", i+1)) // no node can have it
 		st.Nodes[id] = meta.Node{ID: id, Zone: zone}
@@ -159,7 +160,7 @@ type planner struct {
 	loads map[telemetry.NodeID]Load
 }
 
-func (p *planner) plan(remove []telemetry.NodeID) api.Rebalance {
+func (p *planner) plan(remove []telemetry.NodeID) v1.Rebalance {
 	leaving := map[telemetry.NodeID]bool{}
 	for id, n := range p.st.Nodes {
 		if n.Draining || slices.Contains(remove, id) {
@@ -168,16 +169,16 @@ func (p *planner) plan(remove []telemetry.NodeID) api.Rebalance {
 	}
 	steps, want := rebalance.Preview(p.st, leaving)
 	hold := guard.Hold(p.now.State, p.now.Now)
-	out := api.Rebalance{Moves: []api.PlannedMove{}, ZoneSafe: placement.ZoneSafe(want, p.st.PlacementNodes(true)), Paused: hold == rebalance.HoldBalancing}
+	out := v1.Rebalance{Moves: []v1.PlannedMove{}, ZoneSafe: placement.ZoneSafe(want, p.st.PlacementNodes(true)), Paused: hold == rebalance.HoldBalancing}
 	for _, s := range steps {
-		m := api.PlannedMove{Move: api.Move{Shard: s.Shard, From: s.From, To: s.To}, State: api.MovePlanned, Why: p.obstacle(s, hold)}
+		m := v1.PlannedMove{Move: v1.Move{Shard: s.Shard, From: s.From, To: s.To}, State: v1.MovePlanned, Why: p.obstacle(s, hold)}
 		if s.To != "" {
 			m.Bytes = p.size(s.Shard)
 		}
 		if m.Why != "" {
-			m.State = api.MoveWaiting
+			m.State = v1.MoveWaiting
 		} else if s.Begun {
-			m.State = api.MoveMoving
+			m.State = v1.MoveMoving
 		}
 		out.Moves, out.Bytes = append(out.Moves, m), out.Bytes+m.Bytes
 	}
@@ -189,7 +190,7 @@ func (p *planner) plan(remove []telemetry.NodeID) api.Rebalance {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.st.Nodes)) {
-		n := api.NodeLoad{ID: id, Zone: p.st.Nodes[id].Zone, State: p.state(id), Now: before[id], After: after[id]}
+		n := v1.NodeLoad{ID: id, Zone: p.st.Nodes[id].Zone, State: p.state(id), Now: before[id], After: after[id]}
 		if l, told := p.loads[id]; told {
 			n.Clients, n.FreeBytes = &l.Clients, l.Free
 		}
@@ -210,9 +211,9 @@ func (p *planner) state(id telemetry.NodeID) string {
 	case p.away(id):
 		return "away"
 	case n.Draining:
-		return api.NodeDraining
+		return v1.NodeDraining
 	}
-	return api.NodeAlive
+	return v1.NodeAlive
 }
 
 // obstacle says what a move is waiting for beside its turn, "" for nothing.
@@ -241,8 +242,8 @@ func (p *planner) size(id telemetry.ShardID) (bytes int64) {
 	return bytes
 }
 
-func (p *planner) shares(t placement.Table, leader func(telemetry.ShardID) telemetry.NodeID) map[telemetry.NodeID]api.Share {
-	out := map[telemetry.NodeID]api.Share{}
+func (p *planner) shares(t placement.Table, leader func(telemetry.ShardID) telemetry.NodeID) map[telemetry.NodeID]v1.Share {
+	out := map[telemetry.NodeID]v1.Share{}
 	for i, place := range t {
 		id := telemetry.ShardID(i)
 		for _, node := range place.Replicas {
@@ -258,7 +259,7 @@ func (p *planner) shares(t placement.Table, leader func(telemetry.ShardID) telem
 }
 
 // refusal is what the guard would say to the commands that a query stands for, once its new nodes have joined.
-func (p *planner) refusal(q api.RebalanceQuery) error {
+func (p *planner) refusal(q v1.RebalanceQuery) error {
 	v := *p.now
 	st := *p.st
 	st.Replicas, v.State = p.now.State.Replicas, &st
@@ -284,7 +285,7 @@ func (p *planner) refusal(q api.RebalanceQuery) error {
 }
 
 // room refuses what a query supposes if a node's disk would not take it.
-func room(nodes []api.NodeLoad, q api.RebalanceQuery) error {
+func room(nodes []v1.NodeLoad, q v1.RebalanceQuery) error {
 	if len(q.Remove) == 0 && q.Replicas == 0 {
 		return nil
 	}

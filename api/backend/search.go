@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -16,7 +17,7 @@ func (b *Backend) canSearch() error {
 		return err
 	}
 	if err := feature.Require(b.Meta.State().Feature, feature.Operations, "searching and counting devices"); err != nil {
-		return kindError{err, api.ErrConflict}
+		return kindError{err, v1.ErrConflict}
 	}
 	return nil
 }
@@ -44,9 +45,9 @@ func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int,
 }
 
 // SortedDevices implements api.DeviceSorter.
-func (b *Backend) SortedDevices(ctx context.Context, q api.DeviceQuery, order string) ([]api.Device, []string, error) {
+func (b *Backend) SortedDevices(ctx context.Context, q api.DeviceQuery, order string) ([]v1.Device, []string, error) {
 	if _, err := machine.ParseDeviceOrder(order); err != nil {
-		return nil, nil, kindError{err, api.ErrInvalid}
+		return nil, nil, kindError{err, v1.ErrInvalid}
 	}
 	if err := b.canSearch(); err != nil {
 		return nil, nil, err
@@ -56,7 +57,7 @@ func (b *Backend) SortedDevices(ctx context.Context, q api.DeviceQuery, order st
 	selection.AfterPosition = q.After
 	selection.Limit = q.Limit
 	found, err := b.Shards.Devices(ctx, selection)
-	devices, positions := make([]api.Device, len(found)), make([]string, len(found))
+	devices, positions := make([]v1.Device, len(found)), make([]string, len(found))
 	for i := range found {
 		devices[i] = describeDevice(&found[i])
 		positions[i] = found[i].Position

@@ -156,7 +156,7 @@ func (g *groupEditor) writeClaims(ctx context.Context, h ownership.Holder, ids [
 	var calls errgroup.Group
 	for home, ids := range byShard {
 		calls.Go(func() error {
-			for batch := range slices.Chunk(ids, api.DevicesMax) {
+			for batch := range slices.Chunk(ids, v1.DevicesMax) {
 				if _, err := g.Shards.Call(ctx, home, ownership.Request(h, batch, add)); err != nil {
 					return fmt.Errorf("record the owner of members of group %s: %w", h.Group, err)
 				}

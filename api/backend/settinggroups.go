@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/attributes"
@@ -150,7 +149,7 @@ func (g *groupEditor) set(ctx context.Context, name string, spec groupSpec) erro
 		return err
 	}
 	unread := slices.DeleteFunc(slices.Clone(spec.Devices), func(id string) bool { _, read := g.groupsOf[id]; return read })
-	for batch := range slices.Chunk(unread, api.DevicesMax) {
+	for batch := range slices.Chunk(unread, v1.DevicesMax) {
 		if _, err := g.find(ctx, machine.DeviceQuery{IDs: batch}); err != nil {
 			return err
 		}
@@ -247,7 +246,7 @@ func (g *groupEditor) advance(ctx context.Context) error {
 }
 
 func (g *groupEditor) move(ctx context.Context, name string, ids []string, member bool) error {
-	for batch := range slices.Chunk(ids, api.DevicesMax) {
+	for batch := range slices.Chunk(ids, v1.DevicesMax) {
 		if err := g.advance(ctx); err != nil {
 			return err
 		}

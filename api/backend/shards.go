@@ -3,7 +3,7 @@ package backend
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -12,8 +12,8 @@ import (
 
 // View is every shard of the table as its leader sees it, from what the replicas say of
 // themselves, by peer.
-func View(st *meta.State, views map[string][]rpc.ReplicaStatus) []api.Shard {
-	out := make([]api.Shard, len(st.Table))
+func View(st *meta.State, views map[string][]rpc.ReplicaStatus) []v1.Shard {
+	out := make([]v1.Shard, len(st.Table))
 	for i := range out {
 		out[i] = shardOf(st, telemetry.ShardID(i), views)
 		out[i].WithoutDevices = i >= int(st.Shards)
@@ -21,8 +21,8 @@ func View(st *meta.State, views map[string][]rpc.ReplicaStatus) []api.Shard {
 	return out
 }
 
-func shardOf(st *meta.State, id telemetry.ShardID, views map[string][]rpc.ReplicaStatus) api.Shard {
-	out := api.Shard{ID: id, Replicas: []api.Replica{}}
+func shardOf(st *meta.State, id telemetry.ShardID, views map[string][]rpc.ReplicaStatus) v1.Shard {
+	out := v1.Shard{ID: id, Replicas: []v1.Replica{}}
 	term := uint64(0)
 	p := st.Table[id]
 	replicas := p.Replicas
@@ -31,20 +31,20 @@ func shardOf(st *meta.State, id telemetry.ShardID, views map[string][]rpc.Replic
 	}
 	for _, nodeID := range replicas {
 		n := st.Nodes[nodeID]
-		rep := api.Replica{Node: nodeID, Zone: n.Zone, Role: api.RoleVoter}
+		rep := v1.Replica{Node: nodeID, Zone: n.Zone, Role: v1.RoleVoter}
 		if !p.Has(nodeID) {
-			rep.Role = api.RoleNonvoter // until it says otherwise
+			rep.Role = v1.RoleNonvoter // until it says otherwise
 		}
 		view, answered := views[n.Peer()]
 		i := slices.IndexFunc(view, func(r rpc.ReplicaStatus) bool { return r.Shard == id })
 		if answered && i < 0 {
-			rep.Role = api.RoleNonvoter // it is there, but does not run the replica
+			rep.Role = v1.RoleNonvoter // it is there, but does not run the replica
 		}
 		if i >= 0 {
 			v := &view[i]
 			rep.Role, rep.Incarnation = v.Role, v.Incarnation
 			// Of two replicas that believe they lead, the later term is right.
-			if v.Role == api.RoleLeader && v.Term >= term {
+			if v.Role == v1.RoleLeader && v.Term >= term {
 				term = v.Term
 				out.Leader = nodeID
 				out.Durable = v.Durable
@@ -58,10 +58,10 @@ func shardOf(st *meta.State, id telemetry.ShardID, views map[string][]rpc.Replic
 
 // lagOf counts the entries that are committed and that a node's replicas have not applied: what
 // a rolling upgrade waits for.
-func lagOf(id telemetry.NodeID, replicas []rpc.ReplicaStatus, shards []api.Shard) (lag uint64) {
+func lagOf(id telemetry.NodeID, replicas []rpc.ReplicaStatus, shards []v1.Shard) (lag uint64) {
 	for i := range shards {
 		s := &shards[i]
-		if !slices.ContainsFunc(s.Replicas, func(r api.Replica) bool { return r.Node == id }) {
+		if !slices.ContainsFunc(s.Replicas, func(r v1.Replica) bool { return r.Node == id }) {
 			continue
 		}
 		applied := uint64(0) // of a replica that does not run yet
@@ -78,12 +78,12 @@ func lagOf(id telemetry.NodeID, replicas []rpc.ReplicaStatus, shards []api.Shard
 }
 
 // examined is what package health wants to know of shards.
-func examined(shards []api.Shard) []health.Shard {
+func examined(shards []v1.Shard) []health.Shard {
 	out := make([]health.Shard, len(shards))
 	for i, s := range shards {
 		out[i] = health.Shard{ID: s.ID, Leader: s.Leader, Lost: s.Lost}
 		for _, r := range s.Replicas {
-			out[i].Replicas = append(out[i].Replicas, health.Replica{Node: r.Node, Votes: r.Role != api.RoleNonvoter, Incarnation: r.Incarnation})
+			out[i].Replicas = append(out[i].Replicas, health.Replica{Node: r.Node, Votes: r.Role != v1.RoleNonvoter, Incarnation: r.Incarnation})
 		}
 	}
 	return out

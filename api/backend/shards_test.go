@@ -3,19 +3,19 @@ package backend
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestLagIsWhatANodesReplicasHaveNotApplied(t *testing.T) {
-	on := func(nodes ...telemetry.NodeID) (out []api.Replica) {
+	on := func(nodes ...telemetry.NodeID) (out []v1.Replica) {
 		for _, n := range nodes {
-			out = append(out, api.Replica{Node: n})
+			out = append(out, v1.Replica{Node: n})
 		}
 		return out
 	}
-	shards := []api.Shard{
+	shards := []v1.Shard{
 		{ID: 0, Committed: 100, Replicas: on("n0", "n1")},
 		{ID: 1, Committed: 50, Replicas: on("n0", "n1")}, // not running on n1
 		{ID: 2, Committed: 1000, Replicas: on("n0")},

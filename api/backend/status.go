@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster"
@@ -16,7 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/health"
@@ -37,8 +36,8 @@ const reportMax = time.Second
 // Report is what a node says of itself when another one is asked about the cluster. A field that
 // an older node does not send is zero, and must then mean nothing.
 type Report struct {
-	backlog.State
-	Damages  []api.Damage         `json:"damages,omitempty"` // found since the process started
+	fill.State
+	Damages  []v1.Damage          `json:"damages,omitempty"` // found since the process started
 	Alarms   []string             `json:"alarms,omitempty"`  // see health.Alarms
 	Open     []string             `json:"open,omitempty"`    // see health.Node
 	Expiring credentials.Expiring `json:"expiring,omitzero"` // see health.Node
@@ -91,17 +90,17 @@ func askNodes[A any](ctx context.Context, b *Backend, m noderpc.Method[struct{},
 func (b *Backend) ClusterID() string { return b.Deps.ClusterID() }
 
 // Status implements api.Cluster.
-func (b *Backend) Status(ctx context.Context) (api.Status, error) {
+func (b *Backend) Status(ctx context.Context) (v1.Status, error) {
 	st := b.Meta.State()
 	views, err := settledViews(ctx, b.Shards, st)
 	if err != nil {
-		return api.Status{}, err
+		return v1.Status{}, err
 	}
 	seen := map[telemetry.NodeID]gossip.Member{}
 	for _, m := range settledMembers(ctx, b.Members, views) {
 		seen[m.Node] = m
 	}
-	out := api.Status{
+	out := v1.Status{
 		ClusterID: cmp.Or(st.ClusterID, b.ClusterID()), // a node that has started again may not have caught up yet
 		Node:      b.Node, Version: b.Version, Store: b.Store, ZoneSafe: placement.ZoneSafe(st.Table, st.PlacementNodes(true)), Replicas: st.ReplicasWanted(),
 		Nodes: nodes(st, seen), Shards: View(st, views), Moves: moves(st),
@@ -166,21 +165,21 @@ func lowerHeadroom(a, b *v1.Headroom) *v1.Headroom {
 
 // nodes lists the registered nodes with what gossip thinks of them, and before
 // the cluster exists those that gossip has found.
-func nodes(st *meta.State, seen map[telemetry.NodeID]gossip.Member) []api.Node {
-	out := []api.Node{}
+func nodes(st *meta.State, seen map[telemetry.NodeID]gossip.Member) []v1.Node {
+	out := []v1.Node{}
 	for _, n := range st.Nodes {
 		state := stateOf(seen, n.ID).String()
-		if n.Draining && state == api.NodeAlive {
-			state = api.NodeDraining
+		if n.Draining && state == v1.NodeAlive {
+			state = v1.NodeDraining
 		}
-		out = append(out, api.Node{ID: n.ID, Zone: n.Zone, State: state, MQTT: n.MQTT, HTTP: n.HTTP, Version: seen[n.ID].Version})
+		out = append(out, v1.Node{ID: n.ID, Zone: n.Zone, State: state, MQTT: n.MQTT, HTTP: n.HTTP, Version: seen[n.ID].Version})
 	}
 	if !st.Initialized() {
 		for _, m := range seen {
-			out = append(out, api.Node{ID: m.Node, Zone: m.Zone, State: m.State.String(), MQTT: m.MQTT, HTTP: m.HTTP, Version: m.Version})
+			out = append(out, v1.Node{ID: m.Node, Zone: m.Zone, State: m.State.String(), MQTT: m.MQTT, HTTP: m.HTTP, Version: m.Version})
 		}
 	}
-	slices.SortFunc(out, func(x, y api.Node) int { return cmp.Compare(x.ID, y.ID) })
+	slices.SortFunc(out, func(x, y v1.Node) int { return cmp.Compare(x.ID, y.ID) })
 	return out
 }
 
@@ -191,11 +190,11 @@ func stateOf(seen map[telemetry.NodeID]gossip.Member, id telemetry.NodeID) gossi
 	return gossip.Dead
 }
 
-func moves(st *meta.State) []api.Move {
-	out := make([]api.Move, 0, len(st.Moves))
+func moves(st *meta.State) []v1.Move {
+	out := make([]v1.Move, 0, len(st.Moves))
 	for id, m := range st.Moves {
-		out = append(out, api.Move{Shard: id, From: m.From, To: m.To})
+		out = append(out, v1.Move{Shard: id, From: m.From, To: m.To})
 	}
-	slices.SortFunc(out, func(x, y api.Move) int { return cmp.Compare(x.Shard, y.Shard) })
+	slices.SortFunc(out, func(x, y v1.Move) int { return cmp.Compare(x.Shard, y.Shard) })
 	return out
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/cluster/settings"
@@ -19,9 +19,9 @@ import (
 )
 
 // Tokens implements api.Tokens.
-func (b *Backend) Tokens(ctx context.Context) ([]api.Token, error) {
+func (b *Backend) Tokens(ctx context.Context) ([]v1.Token, error) {
 	texts := b.Documents.Texts(ctx, token.Kind)
-	out := make([]api.Token, 0, len(texts))
+	out := make([]v1.Token, 0, len(texts))
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		t, err := token.Parse(texts[name])
 		if err != nil {
@@ -32,22 +32,22 @@ func (b *Backend) Tokens(ctx context.Context) ([]api.Token, error) {
 	return out, nil
 }
 
-func described(name string, t *token.Token) api.Token {
-	return api.Token{Name: name, Role: t.Role, Created: api.Time(t.Created.UnixMicro()), Expires: api.Time(t.Expires.UnixMicro()), LastUsed: t.Used, AccessKeyID: t.AccessKeyID(), Scope: t.Scope}
+func described(name string, t *token.Token) v1.Token {
+	return v1.Token{Name: name, Role: t.Role, Created: v1.Time(t.Created.UnixMicro()), Expires: v1.Time(t.Expires.UnixMicro()), LastUsed: t.Used, AccessKeyID: t.AccessKeyID(), Scope: t.Scope}
 }
 
 // CreateToken implements api.Tokens.
-func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out api.NewToken, err error) {
+func (b *Backend) CreateToken(ctx context.Context, req v1.TokenRequest) (out v1.NewToken, err error) {
 	if !telemetry.ValidDeviceID(req.Name) {
-		return out, fmt.Errorf("invalid token name %q: use letters, digits and . _ : @ = ~ -: %w", req.Name, api.ErrInvalid)
+		return out, fmt.Errorf("invalid token name %q: use letters, digits and . _ : @ = ~ -: %w", req.Name, v1.ErrInvalid)
 	}
 	life, err := duration.Parse(req.Expires)
 	if err != nil {
-		return out, fmt.Errorf("invalid expires %q: use a duration such as 90d or 12h: %w", req.Expires, api.ErrInvalid)
+		return out, fmt.Errorf("invalid expires %q: use a duration such as 90d or 12h: %w", req.Expires, v1.ErrInvalid)
 	}
 	secret, t, err := token.Make(req.Role, life, clock.Now())
 	if err != nil {
-		return out, kindError{err, api.ErrInvalid}
+		return out, kindError{err, v1.ErrInvalid}
 	}
 	if req.Scope != nil {
 		if err := b.require(feature.Version11, "limiting tokens"); err != nil {
@@ -62,15 +62,15 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 			}
 		}
 		if err := t.Restrict(*req.Scope); err != nil {
-			return out, kindError{err, api.ErrInvalid}
+			return out, kindError{err, v1.ErrInvalid}
 		}
 	}
 	if req.AWS {
 		if err := feature.Require(b.Meta.State().Feature, feature.AccessKeys, "AWS access keys"); err != nil {
-			return out, kindError{err, api.ErrConflict}
+			return out, kindError{err, v1.ErrConflict}
 		}
 		if err := token.Keyring(b.Deps.Authority.Secrets()).Seal(&t, secret); err != nil {
-			return out, kindError{err, api.ErrConflict}
+			return out, kindError{err, v1.ErrConflict}
 		}
 	}
 	if err := b.insertToken(ctx, req.Name, &t); err != nil {
@@ -78,7 +78,7 @@ func (b *Backend) CreateToken(ctx context.Context, req api.TokenRequest) (out ap
 	}
 	// A node that is behind hears of it later. The secret cannot be shown later.
 	_ = b.inForce(ctx, token.Kind)
-	return api.NewToken{Token: described(req.Name, &t), Secret: secret}, nil
+	return v1.NewToken{Token: described(req.Name, &t), Secret: secret}, nil
 }
 
 // insertTries allows for concurrent requests, which may take the room that this one has made.
@@ -89,7 +89,7 @@ func (b *Backend) insertToken(ctx context.Context, name string, t *token.Token) 
 	for try := 0; ; try++ {
 		err := b.Documents.Change(ctx, token.Kind, name, func(old string) (string, error) {
 			if old != "" {
-				return "", fmt.Errorf("token %s already exists: choose another name, or revoke it: %w", name, api.ErrInvalid)
+				return "", fmt.Errorf("token %s already exists: choose another name, or revoke it: %w", name, v1.ErrInvalid)
 			}
 			return t.Text(), nil
 		})

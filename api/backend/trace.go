@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -52,12 +53,12 @@ func (b *Backend) TraceRefusal(p *telemetry.Publish, reason string) {
 }
 
 // Trace implements api.Traces. It needs no leader and no quorum.
-func (b *Backend) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error) {
+func (b *Backend) Trace(ctx context.Context, q api.TraceQuery) (v1.Trace, error) {
 	st := b.Meta.State()
 	if st.Shards == 0 {
-		return api.Trace{}, &api.UnavailableError{Reason: "the node is not part of an initialised cluster yet"}
+		return v1.Trace{}, &api.UnavailableError{Reason: "the node is not part of an initialised cluster yet"}
 	}
-	out := api.Trace{Device: q.Device, Shard: telemetry.ShardOf(q.Device, st.Shards)}
+	out := v1.Trace{Device: q.Device, Shard: telemetry.ShardOf(q.Device, st.Shards)}
 	letters := b.lettersOf(ctx, new(q))
 	reports := b.askTraces(ctx, st, &q, &out)
 	for _, r := range reports {
@@ -84,13 +85,13 @@ func (b *Backend) Trace(ctx context.Context, q api.TraceQuery) (api.Trace, error
 	} else {
 		addLetters(&out, found.list)
 	}
-	out.Refusals = slices.DeleteFunc(out.Refusals, func(r api.TracedRefusal) bool { return int64(r.Last) < q.From })
-	slices.SortStableFunc(out.Refusals, func(x, y api.TracedRefusal) int { return cmp.Compare(y.Last, x.Last) })
+	out.Refusals = slices.DeleteFunc(out.Refusals, func(r v1.TracedRefusal) bool { return int64(r.Last) < q.From })
+	slices.SortStableFunc(out.Refusals, func(x, y v1.TracedRefusal) int { return cmp.Compare(y.Last, x.Last) })
 	return out, ctx.Err()
 }
 
 // askTraces returns the answers of the nodes, and says in out who has given none and how far back the others see.
-func (b *Backend) askTraces(ctx context.Context, st *meta.State, q *api.TraceQuery, out *api.Trace) map[telemetry.NodeID]*nodeTrace {
+func (b *Backend) askTraces(ctx context.Context, st *meta.State, q *api.TraceQuery, out *v1.Trace) map[telemetry.NodeID]*nodeTrace {
 	ctx, cancel := context.WithTimeout(ctx, traceMax)
 	defer cancel()
 	answers := map[string]noderpc.Answer[nodeTrace]{}
@@ -100,19 +101,19 @@ func (b *Backend) askTraces(ctx context.Context, st *meta.State, q *api.TraceQue
 	reports := map[telemetry.NodeID]*nodeTrace{}
 	for _, id := range slices.Sorted(maps.Keys(st.Nodes)) {
 		a, asked := answers[st.Nodes[id].Peer()]
-		n, r := api.TracedNode{Node: id, Error: whySilent(asked, &a)}, &a.Value
+		n, r := v1.TracedNode{Node: id, Error: whySilent(asked, &a)}, &a.Value
 		if asked && a.Err == nil {
 			reports[id] = r
 		}
 		if n.Error != "" {
 			out.Warnings = append(out.Warnings, fmt.Sprintf("%s %s: its rejections, pending messages and timings are missing", id, n.Error))
 		} else {
-			n.Replica, n.Since = r.Replica, new(api.Time(r.Since))
+			n.Replica, n.Since = r.Replica, new(v1.Time(r.Since))
 			if r.Replica && (out.Since == nil || *n.Since < *out.Since) {
 				out.Since = n.Since
 			}
-			if out.RefusalsSince == nil || api.Time(r.RefusalsSince) > *out.RefusalsSince {
-				out.RefusalsSince = new(api.Time(r.RefusalsSince))
+			if out.RefusalsSince == nil || v1.Time(r.RefusalsSince) > *out.RefusalsSince {
+				out.RefusalsSince = new(v1.Time(r.RefusalsSince))
 			}
 		}
 		out.Nodes = append(out.Nodes, n)

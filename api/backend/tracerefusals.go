@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -22,18 +23,18 @@ const (
 )
 
 // refusals are those of one node. The login and the policies know causes and remedies that the broker does not.
-func (t *nodeTrace) refusals(node telemetry.NodeID) (out []api.TracedRefusal) {
+func (t *nodeTrace) refusals(node telemetry.NodeID) (out []v1.TracedRefusal) {
 	for _, r := range t.Logins[:min(len(t.Logins), loginsShown)] {
-		out = append(out, api.TracedRefusal{
-			Kind: trace.Login.String(), Reason: r.Cause, Remedy: r.Remedy, Count: r.Count, Last: api.Time(r.Last), Node: node, Client: r.Client, Address: r.Address,
+		out = append(out, v1.TracedRefusal{
+			Kind: trace.Login.String(), Reason: r.Cause, Remedy: r.Remedy, Count: r.Count, Last: v1.Time(r.Last), Node: node, Client: r.Client, Address: r.Address,
 		})
 	}
 	for _, r := range t.Refusals {
 		if r.Kind == trace.Login && slices.ContainsFunc(t.Logins, func(l devices.Refusal) bool { return l.Last <= r.Last && r.Last-l.Last < sameLogin }) {
 			continue
 		}
-		out = append(out, api.TracedRefusal{
-			Kind: r.Kind.String(), Reason: r.Reason, Remedy: t.remedy(&r), Count: r.Count, Last: api.Time(r.Last), Node: node, Client: r.Client, Topic: r.Topic, Address: r.Address,
+		out = append(out, v1.TracedRefusal{
+			Kind: r.Kind.String(), Reason: r.Reason, Remedy: t.remedy(&r), Count: r.Count, Last: v1.Time(r.Last), Node: node, Client: r.Client, Topic: r.Topic, Address: r.Address,
 		})
 	}
 	return out
@@ -54,7 +55,7 @@ func (t *nodeTrace) remedy(r *trace.Refusal) string {
 }
 
 type foundLetters struct {
-	list []api.DeadLetter
+	list []v1.DeadLetter
 	err  error
 }
 
@@ -75,7 +76,7 @@ func (b *Backend) lettersOf(ctx context.Context, q *api.TraceQuery) <-chan found
 }
 
 // addLetters marks the messages of which the database has refused a row, and counts all letters by their reason.
-func addLetters(out *api.Trace, letters []api.DeadLetter) {
+func addLetters(out *v1.Trace, letters []v1.DeadLetter) {
 	counted := map[string]int{} // place in out.Refusals, by SQLSTATE
 	for i := range letters {    // the latest first
 		l := &letters[i]
@@ -83,8 +84,8 @@ func addLetters(out *api.Trace, letters []api.DeadLetter) {
 		if !ok {
 			at = len(out.Refusals)
 			counted[l.SQLState] = at
-			out.Refusals = append(out.Refusals, api.TracedRefusal{
-				Kind: api.TraceDeadLetter, Reason: l.Reason, Last: l.Created, Remedy: "sluice deadletter list --device " + out.Device,
+			out.Refusals = append(out.Refusals, v1.TracedRefusal{
+				Kind: v1.TraceDeadLetter, Reason: l.Reason, Last: l.Created, Remedy: "sluice deadletter list --device " + out.Device,
 			})
 		}
 		out.Refusals[at].Count++
@@ -97,8 +98,8 @@ func addLetters(out *api.Trace, letters []api.DeadLetter) {
 		}
 		for k := range out.Messages {
 			m := &out.Messages[k]
-			if (m.Outcome == api.TraceStored || m.Outcome == api.TraceCommitted) && int64(m.Received) == row.Received && (m.Time == nil || int64(*m.Time) == row.Micros) {
-				m.Outcome, m.Reason = api.TraceDeadLetter, l.Reason
+			if (m.Outcome == v1.TraceStored || m.Outcome == v1.TraceCommitted) && int64(m.Received) == row.Received && (m.Time == nil || int64(*m.Time) == row.Micros) {
+				m.Outcome, m.Reason = v1.TraceDeadLetter, l.Reason
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
 )
@@ -72,13 +72,13 @@ func (w *way) add(node telemetry.NodeID, m *trace.Message) {
 }
 
 // millis is a length of time in microseconds as a step shows it. Between two clocks it may be less than nothing.
-func millis(micros int64) *api.Float { return new(api.Float(float64(max(micros, 0)) / 1000)) }
+func millis(micros int64) *v1.Float { return new(v1.Float(float64(max(micros, 0)) / 1000)) }
 
-func (w *way) describe() api.TracedMessage {
-	out := api.TracedMessage{Received: api.Time(w.Received), Node: w.Origin, Shard: w.Shard, Index: w.Index, Leader: w.leader, Readings: w.Readings}
+func (w *way) describe() v1.TracedMessage {
+	out := v1.TracedMessage{Received: v1.Time(w.Received), Node: w.Origin, Shard: w.Shard, Index: w.Index, Leader: w.leader, Readings: w.Readings}
 	out.Outcome, out.Reason = w.outcome()
 	if !w.NoTime {
-		out.Time = new(api.Time(w.Time))
+		out.Time = new(v1.Time(w.Time))
 	}
 	if w.Scored {
 		out.Score = new(shortest(w.Score))
@@ -94,7 +94,7 @@ func (w *way) describe() api.TracedMessage {
 	if s := w.sending; s != nil {
 		scoring = cmp.Or(scoring, s.Took.Microseconds())
 		committed = cmp.Or(committed, s.Answered-scoring)
-		out.Via, out.TraceID, out.Acknowledged = s.Via, s.TraceID, new(api.Time(s.Answered))
+		out.Via, out.TraceID, out.Acknowledged = s.Via, s.TraceID, new(v1.Time(s.Answered))
 		out.Steps.Commit = millis(s.Answered - s.Sealed - scoring)
 		if s.Via != trace.ViaInternal.String() { // what is replayed has its first time of receipt
 			out.Steps.Gather = millis(s.Sealed - w.Received)
@@ -104,10 +104,10 @@ func (w *way) describe() api.TracedMessage {
 		out.Steps.Score = millis(scoring)
 	}
 	if committed != 0 {
-		out.Committed = new(api.Time(committed))
+		out.Committed = new(v1.Time(committed))
 	}
 	if w.flushed != 0 {
-		if out.Flushed = new(api.Time(w.flushed)); committed != 0 {
+		if out.Flushed = new(v1.Time(w.flushed)); committed != 0 {
 			out.Steps.Flush = millis(w.flushed - committed - scoring)
 		}
 	}
@@ -117,21 +117,21 @@ func (w *way) describe() api.TracedMessage {
 func (w *way) outcome() (outcome, reason string) {
 	switch {
 	case w.Open:
-		return api.TraceWaiting, "waiting for the shard"
+		return v1.TraceWaiting, "waiting for the shard"
 	case w.Index == 0:
-		return api.TraceUnknown, "the shard timed out: the message was not acknowledged and must be resent"
+		return v1.TraceUnknown, "the shard timed out: the message was not acknowledged and must be resent"
 	case w.Outcome == telemetry.Quarantined:
-		return api.TraceQuarantined, w.Reason
+		return v1.TraceQuarantined, w.Reason
 	case w.Outcome == telemetry.Duplicate:
-		return api.TraceDuplicate, "duplicate message, or the device was deleted"
+		return v1.TraceDuplicate, "duplicate message, or the device was deleted"
 	case w.stored:
-		return api.TraceStored, ""
+		return v1.TraceStored, ""
 	}
-	return api.TraceCommitted, ""
+	return v1.TraceCommitted, ""
 }
 
 // shortest is a score with the digits that readings show of it.
-func shortest(score float32) api.Float {
+func shortest(score float32) v1.Float {
 	x, _ := strconv.ParseFloat(strconv.FormatFloat(float64(score), 'g', -1, 32), 64) // what Format writes can be read
-	return api.Float(x)
+	return v1.Float(x)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/upgrade"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -23,28 +24,28 @@ type Levels interface {
 const finishMax = 10 * time.Second
 
 // FinishUpgrade implements api.Upgrades.
-func (b *Backend) FinishUpgrade(ctx context.Context) (api.Upgraded, error) {
+func (b *Backend) FinishUpgrade(ctx context.Context) (v1.Upgraded, error) {
 	before := b.Meta.State()
 	if !before.Initialized() {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "this node is not part of a cluster yet; a new cluster starts at the latest feature level"}
+		return v1.Upgraded{}, &api.UnavailableError{Reason: "this node is not part of a cluster yet; a new cluster starts at the latest feature level"}
 	}
 	if why := b.NoQuorum(); why != "" {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "nothing was changed: " + why}
+		return v1.Upgraded{}, &api.UnavailableError{Reason: "nothing was changed: " + why}
 	}
 	for _, c := range guard.Announced(before, time.Now()) {
 		if c.Kind == guard.Upgrade && before.Feature < feature.Latest { // it may be on its way back
-			return api.Upgraded{}, c.Refusal()
+			return v1.Upgraded{}, c.Refusal()
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishMax)
 	defer cancel()
 	raised, err := b.Levels.RaiseLevel(ctx)
 	if errors.Is(err, meta.ErrUnfinished) {
-		return api.Upgraded{}, kindError{err, api.ErrConflict}
+		return v1.Upgraded{}, kindError{err, v1.ErrConflict}
 	} else if err != nil {
-		return api.Upgraded{}, &api.UnavailableError{Reason: "no cluster leader is responding; the upgrade may or may not have finished, and it is safe to retry", Err: err}
+		return v1.Upgraded{}, &api.UnavailableError{Reason: "no cluster leader is responding; the upgrade may or may not have finished, and it is safe to retry", Err: err}
 	}
-	out := api.Upgraded{FeatureLevel: feature.Latest, Raised: raised}
+	out := v1.Upgraded{FeatureLevel: feature.Latest, Raised: raised}
 	if raised {
 		out.Gained = feature.Between(before.Feature, feature.Latest)
 	}
@@ -52,7 +53,7 @@ func (b *Backend) FinishUpgrade(ctx context.Context) (api.Upgraded, error) {
 }
 
 // addUpgrade adds the feature levels to a status, and what follows from them.
-func (b *Backend) addUpgrade(ctx context.Context, st *meta.State, reports map[telemetry.NodeID]Report, out *api.Status) {
+func (b *Backend) addUpgrade(ctx context.Context, st *meta.State, reports map[telemetry.NodeID]Report, out *v1.Status) {
 	if !st.Initialized() {
 		return
 	}

@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -26,7 +25,7 @@ func (b *Backend) Target(ctx context.Context, perMonth float64) error {
 }
 
 // Range implements api.Watch.
-func (b *Backend) Range(ctx context.Context, r api.SensorRange, clear bool) error {
+func (b *Backend) Range(ctx context.Context, r v1.SensorRange, clear bool) error {
 	if clear {
 		return refused(b.detection().ClearRange(ctx, r.Sensor))
 	}
@@ -34,19 +33,19 @@ func (b *Backend) Range(ctx context.Context, r api.SensorRange, clear bool) erro
 }
 
 // Settings implements api.Watch.
-func (b *Backend) Settings(ctx context.Context) (api.WatchSettings, error) {
+func (b *Backend) Settings(ctx context.Context) (v1.WatchSettings, error) {
 	s, behind, err := b.detection().Read(ctx)
 	if err != nil {
-		return api.WatchSettings{}, err
+		return v1.WatchSettings{}, err
 	}
 	s = b.withDeclarations(ctx, s)
-	out := api.WatchSettings{AlarmsPerDeviceMonth: api.Float(s.Alarms()), Ranges: []api.SensorRange{}, MinChanges: s.MinChanges}
+	out := v1.WatchSettings{AlarmsPerDeviceMonth: v1.Float(s.Alarms()), Ranges: []v1.SensorRange{}, MinChanges: s.MinChanges}
 	out.EndAfter = v1.FormatEndAfter(s.EndAfter)
 	for _, r := range s.List() {
-		out.Ranges = append(out.Ranges, api.SensorRange{Sensor: r.Sensor, Min: api.Float(r.Min), Max: api.Float(r.Max)})
+		out.Ranges = append(out.Ranges, v1.SensorRange{Sensor: r.Sensor, Min: v1.Float(r.Min), Max: v1.Float(r.Max)})
 	}
 	for _, b := range behind {
-		out.Behind = append(out.Behind, api.ShardBehind{ID: b.Shard, Reason: b.Err.Error()})
+		out.Behind = append(out.Behind, v1.ShardBehind{ID: b.Shard, Reason: b.Err.Error()})
 	}
 	return out, nil
 }

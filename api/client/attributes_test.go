@@ -6,14 +6,14 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func TestPutIsRepeatedAndHasOneEffect(t *testing.T) {
 	n := start(t)
 	ctx := context.Background()
-	if _, _, err := n.client.Attributes(ctx, "d1"); !errors.Is(err, api.ErrNotFound) {
+	if _, _, err := n.client.Attributes(ctx, "d1"); !errors.Is(err, v1.ErrNotFound) {
 		t.Fatalf("unknown device: %v", err)
 	}
 	first, created, err := n.client.PutAttributes(ctx, "d1", map[string]string{"a": "1"}, client.Precondition{IfNoneMatch: "*"})
@@ -39,7 +39,7 @@ func TestPutIsRepeatedAndHasOneEffect(t *testing.T) {
 	if err != nil || etag != second || attributes["a"] != "2" {
 		t.Fatalf("read %v with %s, %v, want a=2 with %s", attributes, etag, err, second)
 	}
-	if _, _, err := n.client.PutAttributes(ctx, "d1", nil, client.Precondition{IfMatch: first}); !errors.Is(err, api.ErrPrecondition) {
+	if _, _, err := n.client.PutAttributes(ctx, "d1", nil, client.Precondition{IfMatch: first}); !errors.Is(err, v1.ErrPrecondition) {
 		t.Fatalf("a stale tag: %v, want ErrPrecondition", err)
 	}
 }

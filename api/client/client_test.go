@@ -20,6 +20,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -112,11 +113,11 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 	n, ctx := start(t), t.Context()
 	c := n.client
 	n.Insert("d", store.Point{Time: 1_000_000, Received: 2_000_000, Sensor: "a", Value: 1.5, Score: 0.25})
-	n.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Opened: 1_000_000})
+	n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Opened: 1_000_000})
 	if err := errors.Join(c.Health(ctx), c.Ready(ctx), c.Drain(ctx, "n0"), c.EndDrain(ctx, "n0"), c.SetReplicas(ctx, 5)); err != nil {
 		t.Error(err)
 	}
-	if s, err := c.Init(ctx, api.InitRequest{Shards: 24}); err != nil || s.ClusterID != "c1" {
+	if s, err := c.Init(ctx, v1.InitRequest{Shards: 24}); err != nil || s.ClusterID != "c1" {
 		t.Errorf("init: %+v, %v", s, err)
 	}
 	if s, err := c.Status(ctx); err != nil || len(s.Nodes) != 1 || s.Shards[0].BacklogBytes != 99 {
@@ -142,7 +143,7 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 		t.Errorf("anomalies: %+v", got)
 	}
 	counts, err := c.Publish(ctx, []byte("{bad\n"), "")
-	if !errors.Is(err, api.ErrInvalid) || counts.Quarantined != 1 || len(counts.Errors) != 1 {
+	if !errors.Is(err, v1.ErrInvalid) || counts.Quarantined != 1 || len(counts.Errors) != 1 {
 		t.Errorf("bad message: %+v, %v", counts, err)
 	}
 	q := all(t, c.Quarantine(ctx, client.ListQuery{}))
@@ -155,7 +156,7 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 	if counts, err := c.Replay(ctx, q[0].ID, []byte(`{"device_id":"d","sensors":{"b":2}}`)); err != nil || counts.Applied != 1 {
 		t.Errorf("replay: %+v, %v", counts, err)
 	}
-	if err := c.Drop(ctx, q[0].ID); !errors.Is(err, api.ErrNotFound) {
+	if err := c.Drop(ctx, q[0].ID); !errors.Is(err, v1.ErrNotFound) {
 		t.Errorf("drop of what is gone: %v", err)
 	}
 	if b, err := c.OpenAPI(ctx); err != nil || !bytes.Contains(b, []byte("3.1.0")) {
@@ -169,14 +170,14 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 func TestErrorsSayWhatToDo(t *testing.T) {
 	n, ctx := start(t), t.Context()
 	_, err := n.client.Device(ctx, "nobody")
-	if !errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "GET /api/v1/devices/nobody: 404 Not Found") {
+	if !errors.Is(err, v1.ErrNotFound) || errors.Is(err, v1.ErrInvalid) || !strings.Contains(err.Error(), "GET /api/v1/devices/nobody: 404 Not Found") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := n.client.Device(ctx, "a b/c"); !errors.Is(err, api.ErrInvalid) {
+	if _, err := n.client.Device(ctx, "a b/c"); !errors.Is(err, v1.ErrInvalid) {
 		t.Errorf("got %v", err)
 	}
-	_, _ = n.client.Init(ctx, api.InitRequest{Shards: 1})
-	if _, err := n.client.Init(ctx, api.InitRequest{Shards: 1}); !errors.Is(err, api.ErrConflict) {
+	_, _ = n.client.Init(ctx, v1.InitRequest{Shards: 1})
+	if _, err := n.client.Init(ctx, v1.InitRequest{Shards: 1}); !errors.Is(err, v1.ErrConflict) {
 		t.Errorf("got %v", err)
 	}
 	n.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
@@ -236,17 +237,17 @@ func TestHarmlessCallsAreRepeated(t *testing.T) {
 		}
 	}
 	n.intercept(failing(1, 503))
-	if err := n.client.Ready(ctx); !errors.Is(err, api.ErrUnavailable) || len(n.requests()) != 1 {
+	if err := n.client.Ready(ctx); !errors.Is(err, v1.ErrUnavailable) || len(n.requests()) != 1 {
 		t.Errorf("ready: %v after %d requests", err, len(n.requests()))
 	}
 	n.intercept(failing(1, 503))
-	if _, err := n.client.Init(ctx, api.InitRequest{Shards: 1}); err == nil || len(n.requests()) != 1 {
+	if _, err := n.client.Init(ctx, v1.InitRequest{Shards: 1}); err == nil || len(n.requests()) != 1 {
 		t.Errorf("init: %v after %d requests", err, len(n.requests()))
 	}
 	n.intercept(failing(99, 503))
 	patient, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := n.client.Status(patient); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := n.client.Status(patient); !errors.Is(err, v1.ErrUnavailable) {
 		t.Errorf("the last answer must be told when the time is up: %v", err)
 	}
 }
@@ -267,7 +268,7 @@ func TestQuestionsAreGivenUpWithinSeconds(t *testing.T) {
 		return true
 	})
 	began := time.Now()
-	if _, err := n.client.Status(t.Context()); !errors.Is(err, api.ErrUnavailable) || refused > 2 {
+	if _, err := n.client.Status(t.Context()); !errors.Is(err, v1.ErrUnavailable) || refused > 2 {
 		t.Errorf("status: %v after %d attempts in %v, want 2 at most", err, refused, time.Since(began))
 	}
 	refused = 0
@@ -329,7 +330,7 @@ func TestReadingsWalkAllPages(t *testing.T) {
 		break // leaving early must not ask for more
 	}
 	for _, err := range n.client.Readings(ctx, client.ReadingsQuery{Device: "x"}) {
-		if !errors.Is(err, api.ErrNotFound) {
+		if !errors.Is(err, v1.ErrNotFound) {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -341,7 +342,7 @@ func TestUploadSettlesEveryLine(t *testing.T) {
 		body := lines(20) + "{bad\n\n" + strings.Repeat("x", 2000) + "\n" + lines(40)[len(lines(20)):] + strings.Repeat("{}\n", 20)
 		var rejected, progress []int64
 		cfg.Rejected = func(line int64, _ string) { rejected = append(rejected, line) }
-		cfg.Progress = func(l int64, _ api.Counts) { progress = append(progress, l) }
+		cfg.Progress = func(l int64, _ v1.Counts) { progress = append(progress, l) }
 		total, err := n.client.Upload(t.Context(), strings.NewReader(body), cfg)
 		if err != nil || total.Received != 62 || total.Applied != 40 || total.Quarantined != 21 || total.Refused != 1 {
 			t.Errorf("%+v: %+v, %v", cfg, total, err)
@@ -375,16 +376,16 @@ func TestUploadResumesWhereItBroke(t *testing.T) {
 	}
 	defer impatient.Close()
 	settled := int64(0)
-	cfg := client.UploadConfig{Lines: 10, Concurrency: 3, Key: "file-1", Progress: func(l int64, _ api.Counts) { settled = l }}
+	cfg := client.UploadConfig{Lines: 10, Concurrency: 3, Key: "file-1", Progress: func(l int64, _ v1.Counts) { settled = l }}
 	total, err := impatient.Upload(t.Context(), strings.NewReader(lines(60)), cfg)
-	if !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), "lines 21 to 30") || settled != 20 || total.Applied != 20 {
+	if !errors.Is(err, v1.ErrUnavailable) || !strings.Contains(err.Error(), "lines 21 to 30") || settled != 20 || total.Applied != 20 {
 		t.Fatalf("settled %d, %+v, %v", settled, total, err)
 	}
 	close(failed)
 	cfg.Skip = settled
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		total, err = impatient.Upload(t.Context(), strings.NewReader(lines(60)), cfg)
-		if !errors.Is(err, api.ErrConflict) || time.Now().After(end) { // the node may still work on what the upload before has left
+		if !errors.Is(err, v1.ErrConflict) || time.Now().After(end) { // the node may still work on what the upload before has left
 			break
 		}
 	}
@@ -411,7 +412,7 @@ func (errReader) Read([]byte) (int, error) { return 0, io.ErrNoProgress }
 func TestEventsGoOnAfterABreak(t *testing.T) {
 	n := start(t)
 	publish := func(i int) {
-		n.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: fmt.Sprint(i), Device: "d", Sensor: "s", Opened: int64(i)})
+		n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: fmt.Sprint(i), Device: "d", Sensor: "s", Opened: int64(i)})
 	}
 	next, stop := iter.Pull2(n.client.Events(t.Context(), client.EventsQuery{Device: "d"}))
 	defer stop()
@@ -430,7 +431,7 @@ func TestEventsGoOnAfterABreak(t *testing.T) {
 	e, err, ok := next()
 	close(arrived)
 	<-repeated
-	if err != nil || !ok || e.Kind != api.EventOpened || e.Anomaly.ID != "1" || e.ID == "" {
+	if err != nil || !ok || e.Kind != v1.EventOpened || e.Anomaly.ID != "1" || e.ID == "" {
 		t.Fatalf("got %+v, %v, %v", e, err, ok)
 	}
 	n.ts.CloseClientConnections()
@@ -455,7 +456,7 @@ func TestEventsEndWhereNoRepeatHelps(t *testing.T) {
 	n := start(t)
 	count := 0
 	for _, err := range n.client.Events(t.Context(), client.EventsQuery{Device: "a b"}) {
-		if count++; !errors.Is(err, api.ErrInvalid) {
+		if count++; !errors.Is(err, v1.ErrInvalid) {
 			t.Errorf("got %v", err)
 		}
 	}
@@ -478,8 +479,8 @@ func TestEventsEndWhereNoRepeatHelps(t *testing.T) {
 
 func TestEventsReportAGap(t *testing.T) {
 	n := start(t)
-	n.AddAnomaly(api.EventOpened, telemetry.Anomaly{ID: "1", Device: "d"})
-	var kinds []api.EventKind
+	n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "1", Device: "d"})
+	var kinds []v1.EventKind
 	for e, err := range n.client.Events(t.Context(), client.EventsQuery{After: "00000000.5"}) {
 		if err != nil {
 			t.Fatal(err)
@@ -488,7 +489,7 @@ func TestEventsReportAGap(t *testing.T) {
 			break
 		}
 	}
-	if !slices.Equal(kinds, []api.EventKind{api.EventGap, api.EventOpened}) {
+	if !slices.Equal(kinds, []v1.EventKind{v1.EventGap, v1.EventOpened}) {
 		t.Errorf("got %v", kinds)
 	}
 }

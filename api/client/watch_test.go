@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // What operators say reaches the server, and an answer that refuses is an error.
@@ -15,11 +15,11 @@ func TestOperatorsWords(t *testing.T) {
 	if err := c.SetTarget(ctx, 3); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.SetRange(ctx, api.SensorRange{Sensor: "inner temperature/1", Min: -40, Max: 125}); err != nil {
+	if err := c.SetRange(ctx, v1.SensorRange{Sensor: "inner temperature/1", Min: -40, Max: 125}); err != nil {
 		t.Fatal(err)
 	}
 	s, err := c.WatchSettings(ctx)
-	if err != nil || s.AlarmsPerDeviceMonth != 3 || len(s.Ranges) != 1 || s.Ranges[0] != (api.SensorRange{Sensor: "inner temperature/1", Min: -40, Max: 125}) {
+	if err != nil || s.AlarmsPerDeviceMonth != 3 || len(s.Ranges) != 1 || s.Ranges[0] != (v1.SensorRange{Sensor: "inner temperature/1", Min: -40, Max: 125}) {
 		t.Fatalf("settings %+v, error %v", s, err)
 	}
 	if err := c.ClearRange(ctx, "inner temperature/1"); err != nil {
@@ -33,7 +33,7 @@ func TestOperatorsWords(t *testing.T) {
 		"end of a maintenance":  c.EndMaintenance(ctx, "nobody"),
 		"an anomaly of nobody":  c.Normal(ctx, "0-9-9"),
 	} {
-		if !errors.Is(err, api.ErrNotFound) {
+		if !errors.Is(err, v1.ErrNotFound) {
 			t.Errorf("%s: %v, want not found", name, err)
 		}
 	}

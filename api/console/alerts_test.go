@@ -54,7 +54,7 @@ func siteWithAlerts(t *testing.T) *site {
 		if i == 0 {
 			a.Severity, a.Rule = 95, "fire"
 		}
-		s.cluster.AddAnomaly(api.EventOpened, a)
+		s.cluster.AddAnomaly(v1.EventOpened, a)
 	}
 	return s
 }

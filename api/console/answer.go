@@ -11,7 +11,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -66,8 +66,8 @@ func (a asJSON) write(v *visit) error {
 	if err != nil {
 		return fmt.Errorf("write JSON: %w", err)
 	}
-	if p, ok := a.value.(*api.Problem); ok {
-		v.out.write(p.Status, api.ProblemContentType, text)
+	if p, ok := a.value.(*v1.Problem); ok {
+		v.out.write(p.Status, v1.ProblemContentType, text)
 	} else {
 		v.out.write(http.StatusOK, "application/json", text)
 	}

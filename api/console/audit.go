@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 )
 
 func auditPages() []page {
@@ -33,7 +34,7 @@ func listAudit(v *visit) (answer, error) {
 // for periods that reach further back, until a page is full.
 func askAudit(v *visit) (l auditList, err error) {
 	query := v.r.URL.Query()
-	s := audit.Selection{Log: cmp.Or(query.Get("log"), "acts"), Who: strings.TrimSpace(query.Get("who")), Action: strings.TrimSpace(query.Get("action"))}
+	s := chain.Selection{Log: cmp.Or(query.Get("log"), "acts"), Who: strings.TrimSpace(query.Get("who")), Action: strings.TrimSpace(query.Get("action"))}
 	found, end := latest[audit.Record]{below: query.Get("cursor")}, time.Now()
 	if found.below != "" {
 		at, _, _ := strings.Cut(found.below, "_")

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/auth/token"
@@ -325,7 +326,7 @@ type stalled struct {
 	with chan error
 }
 
-func (s stalled) Quarantined(ctx context.Context, _ api.QuarantineQuery) ([]api.Quarantined, error) {
+func (s stalled) Quarantined(ctx context.Context, _ api.QuarantineQuery) ([]v1.Quarantined, error) {
 	select {
 	case err := <-s.with:
 		return nil, err

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -24,15 +24,15 @@ func deadLetterPages() []page {
 }
 
 func listDeadLetters(v *visit) (answer, error) {
-	l, err := get[*api.DeadLetterList](v, "/api/v1/deadletters", byDevice(v))
-	if errors.Is(err, api.ErrNotFound) { // there is no database
+	l, err := get[*v1.DeadLetterList](v, "/api/v1/deadletters", byDevice(v))
+	if errors.Is(err, v1.ErrNotFound) { // there is no database
 		err = nil
 	}
 	return listView("deadletters", l, err)
 }
 
 type deadLetter struct {
-	api.DeadLetter
+	v1.DeadLetter
 	Draft   draftReading
 	Problem string
 }
@@ -47,7 +47,7 @@ type draftReading struct {
 
 // message returns the draft as a payload.
 func (d *draftReading) message(device string) ([]byte, error) {
-	at, err := api.ParseTime(d.Time)
+	at, err := v1.ParseTime(d.Time)
 	if err != nil {
 		return nil, failure(http.StatusBadRequest, "invalid time: %v", err)
 	}
@@ -70,7 +70,7 @@ func (d *draftReading) message(device string) ([]byte, error) {
 }
 
 func askDeadLetter(v *visit) (l deadLetter, err error) {
-	if l.DeadLetter, err = get[api.DeadLetter](v, "/api/v1/deadletters/"+url.PathEscape(v.r.PathValue("id")), nil); err != nil {
+	if l.DeadLetter, err = get[v1.DeadLetter](v, "/api/v1/deadletters/"+url.PathEscape(v.r.PathValue("id")), nil); err != nil {
 		return l, err
 	}
 	var row struct {
@@ -81,7 +81,7 @@ func askDeadLetter(v *visit) (l deadLetter, err error) {
 		Status telemetry.Status
 	}
 	if l.Kind == "reading" && json.Unmarshal(l.Content, &row) == nil {
-		l.Draft = draftReading{Time: api.Time(row.Micros).String(), Sensor: row.Sensor, Value: row.Value.String(), Status: row.Status}
+		l.Draft = draftReading{Time: v1.Time(row.Micros).String(), Sensor: row.Sensor, Value: row.Value.String(), Status: row.Status}
 		if row.Text != nil {
 			l.Draft.Value, l.Draft.IsText = *row.Text, true
 		}
@@ -135,7 +135,7 @@ func correct(v *visit, l *deadLetter) error {
 	case counts.Applied == 0:
 		return failure(http.StatusConflict, "this reading is a duplicate, so the dead letter was kept: change the reading, replay it unchanged, or drop it")
 	}
-	if err := v.api.DropDeadLetter(v.ctx(), l.ID); err != nil && !errors.Is(err, api.ErrNotFound) {
+	if err := v.api.DropDeadLetter(v.ctx(), l.ID); err != nil && !errors.Is(err, v1.ErrNotFound) {
 		return failure(problemOf(err).Status, "the corrected reading was accepted, but the dead letter must be dropped manually: %s", detail(err))
 	}
 	return nil

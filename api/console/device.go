@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
@@ -34,7 +33,7 @@ type section[T any] struct {
 
 // take notes an answer. What is not found is empty, as is a feature that the cluster does not have yet.
 func (s *section[T]) take(value T, err error) {
-	if s.Value = value; err != nil && !errors.Is(err, api.ErrNotFound) {
+	if s.Value = value; err != nil && !errors.Is(err, v1.ErrNotFound) {
 		s.Problem = detail(err)
 	}
 }
@@ -50,26 +49,26 @@ func (s *section[T]) unscoped(v *visit) bool {
 type devicePage struct {
 	ID      string
 	Known   bool
-	Device  api.Device
+	Device  v1.Device
 	Problem string // why nothing is known of it now
 
 	Plot       *plot
 	Timeline   *timeline // replaces the plot of the same sensor and period
 	Tabs       []string  // sensors
 	Sensors    int       // Latest may show fewer
-	Latest     []api.Reading
+	Latest     []v1.Reading
 	Attributes []deviceAttribute
 
 	Thresholds  section[[]threshold]
-	Connection  section[api.MQTTClient]
-	Anomalies   section[api.AnomalyList]
-	Trace       section[api.Trace]
+	Connection  section[v1.MQTTClient]
+	Anomalies   section[v1.AnomalyList]
+	Trace       section[v1.Trace]
 	Diagnosis   section[v1.Diagnosis]
 	Shadow      section[shadowState]
 	Shadows     section[[]string]
-	Commands    section[api.CommandList] // the latest first
-	Jobs        section[[]api.JobExecution]
-	Credentials section[api.DeviceCredentials]
+	Commands    section[v1.CommandList] // the latest first
+	Jobs        section[[]v1.JobExecution]
+	Credentials section[v1.DeviceCredentials]
 	CommandID   string // of one that is sent from this page, so that a second click sends no second one
 }
 
@@ -84,7 +83,7 @@ type shadowState struct {
 }
 
 func showDevice(v *visit) (answer, error) {
-	p := devicePage{ID: v.r.PathValue("id"), CommandID: api.NewCommandID()}
+	p := devicePage{ID: v.r.PathValue("id"), CommandID: v1.NewCommandID()}
 	if !telemetry.ValidDeviceID(p.ID) {
 		return nil, failure(http.StatusNotFound, "Invalid device id %.140q: use 1 to 128 characters from A-Z a-z 0-9 . _ : @ = ~ -. See the Devices page.", p.ID)
 	}
@@ -99,7 +98,7 @@ func showDevice(v *visit) (answer, error) {
 		},
 		func() { p.Anomalies.take(anomaliesOf(v, p.ID, recentShown)) },
 		func() {
-			p.Trace.take(get[api.Trace](v, path+"/trace", url.Values{"limit": {strconv.Itoa(recentShown)}}))
+			p.Trace.take(get[v1.Trace](v, path+"/trace", url.Values{"limit": {strconv.Itoa(recentShown)}}))
 		},
 		func() { p.Shadow.take(shadowOf(v, client.ShadowID{Device: p.ID, Name: v.r.URL.Query().Get("shadow")})) },
 		func() { p.Diagnosis = diagnose(v, p.ID) },
@@ -114,9 +113,9 @@ func showDevice(v *visit) (answer, error) {
 	slices.Reverse(p.Jobs.Value)
 	p.Jobs.Value = p.Jobs.Value[:min(len(p.Jobs.Value), recentShown)]
 	switch {
-	case errors.Is(err, api.ErrNotFound): // its refusals may say why
+	case errors.Is(err, v1.ErrNotFound): // its refusals may say why
 		return view{template: "device", title: p.ID, data: p, status: http.StatusNotFound}, nil
-	case errors.Is(err, api.ErrUnavailable): // the nodes still know where its messages wait
+	case errors.Is(err, v1.ErrUnavailable): // the nodes still know where its messages wait
 		p.Problem = detail(err)
 		return view{template: "device", title: p.ID, data: p}, nil
 	case err != nil:
@@ -157,11 +156,11 @@ func (p devicePage) GroupChoices() (names []string) {
 }
 
 // deviceOf also knows devices that have nothing but credentials.
-func deviceOf(v *visit, id string) (api.Device, error) {
+func deviceOf(v *visit, id string) (v1.Device, error) {
 	d, err := v.api.Device(v.ctx(), id)
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		if h, err := v.api.DeviceHealth(v.ctx(), id); err == nil {
-			return api.Device{ID: id, Health: &h.Health}, nil
+			return v1.Device{ID: id, Health: &h.Health}, nil
 		}
 	}
 	return d, err
@@ -213,17 +212,17 @@ func (p *devicePage) describe(query url.Values) (err error) {
 	return err
 }
 
-func latestOf(latest []api.Reading, sensor string) *api.Reading {
-	if i := slices.IndexFunc(latest, func(r api.Reading) bool { return r.Sensor == sensor }); i >= 0 {
+func latestOf(latest []v1.Reading, sensor string) *v1.Reading {
+	if i := slices.IndexFunc(latest, func(r v1.Reading) bool { return r.Sensor == sensor }); i >= 0 {
 		return &latest[i]
 	}
 	return nil
 }
 
-func hasSensor(latest []api.Reading, sensor string) bool { return latestOf(latest, sensor) != nil }
+func hasSensor(latest []v1.Reading, sensor string) bool { return latestOf(latest, sensor) != nil }
 
-func anomaliesOf(v *visit, device string, limit int) (api.AnomalyList, error) {
-	return get[api.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "limit": {strconv.Itoa(limit)}})
+func anomaliesOf(v *visit, device string, limit int) (v1.AnomalyList, error) {
+	return get[v1.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "limit": {strconv.Itoa(limit)}})
 }
 
 func shadowOf(v *visit, id client.ShadowID) (state shadowState, err error) {
@@ -236,8 +235,8 @@ func shadowOf(v *visit, id client.ShadowID) (state shadowState, err error) {
 }
 
 // commandsOf has a Next if the latest ones may be missing: the API lists them as they were sent.
-func commandsOf(v *visit, device string) (api.CommandList, error) {
-	list, err := get[api.CommandList](v, "/api/v1/commands", url.Values{"device": {device}, "limit": {strconv.Itoa(commandsAsked)}})
+func commandsOf(v *visit, device string) (v1.CommandList, error) {
+	list, err := get[v1.CommandList](v, "/api/v1/commands", url.Values{"device": {device}, "limit": {strconv.Itoa(commandsAsked)}})
 	slices.Reverse(list.Commands)
 	list.Commands = list.Commands[:min(len(list.Commands), recentShown)]
 	return list, err

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
@@ -38,7 +38,7 @@ func maintainDevice(v *visit) (answer, error) {
 func setAttribute(v *visit) (answer, error) {
 	id, key := v.r.PathValue("id"), strings.TrimSpace(v.r.PostFormValue("key"))
 	current, etag, err := v.api.Attributes(v.ctx(), id)
-	if err != nil && !errors.Is(err, api.ErrNotFound) {
+	if err != nil && !errors.Is(err, v1.ErrNotFound) {
 		return nil, err
 	}
 	all := map[string]string{}
@@ -62,7 +62,7 @@ func desireOfDevice(v *visit) (answer, error) {
 }
 
 func commandDevice(v *visit) (answer, error) {
-	r := api.CommandRequest{ID: v.r.PostFormValue("command"), Name: strings.TrimSpace(v.r.PostFormValue("name"))}
+	r := v1.CommandRequest{ID: v.r.PostFormValue("command"), Name: strings.TrimSpace(v.r.PostFormValue("name"))}
 	if payload := strings.TrimSpace(v.r.PostFormValue("payload")); payload != "" {
 		if err := json.Unmarshal([]byte(payload), &r.Payload); err != nil {
 			return nil, failure(http.StatusBadRequest, "The payload is not valid JSON (%v). Nothing was sent. Go back and correct it, or leave it empty.", err)

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -66,7 +65,7 @@ type deviceList struct {
 }
 
 type deviceRow struct {
-	api.Device
+	v1.Device
 	Shown []telemetry.Attribute
 	More  int // attributes
 
@@ -84,7 +83,7 @@ func listDevices(v *visit) (answer, error) {
 		data.Problem = "Unknown filter " + strconv.Quote(show) + ": choose one under Show."
 		return view{template: "devices", data: data, status: http.StatusBadRequest}, nil
 	}
-	var list api.DeviceList
+	var list v1.DeviceList
 	selected := url.Values{"search": {search}, "where": {typed}, "registered": {"true"}}
 	if show == "silent" { // no expression can say that
 		selected.Set("silent", "true")
@@ -94,7 +93,7 @@ func listDevices(v *visit) (answer, error) {
 		q.Set("limit", strconv.Itoa(devicesShown))
 		q.Set("sort", query.Get("sort"))
 		q.Set("cursor", query.Get("cursor"))
-		list, err = get[api.DeviceList](v, "/api/v1/devices", q)
+		list, err = get[v1.DeviceList](v, "/api/v1/devices", q)
 		return err
 	}
 	err := checkExpression(typed)
@@ -102,7 +101,7 @@ func listDevices(v *visit) (answer, error) {
 		selected.Set("where", allOf(typed, deviceFilters[i].Where))
 		err = ask()
 	}
-	if errors.Is(err, api.ErrConflict) && search != "" { // during an upgrade
+	if errors.Is(err, v1.ErrConflict) && search != "" { // during an upgrade
 		selected = url.Values{"where": {allOf(selected.Get("where"), "id like "+quoted("*"+search+"*"))}}
 		data.IDsOnly, err = true, ask()
 	}
@@ -133,7 +132,7 @@ func listDevices(v *visit) (answer, error) {
 }
 
 // rowOf shows first the attributes for which a device was found, then its model, site and groups.
-func rowOf(d *api.Device, search string) deviceRow {
+func rowOf(d *v1.Device, search string) deviceRow {
 	words := strings.Fields(strings.ToLower(search))
 	rank := func(a telemetry.Attribute) int {
 		switch value := strings.ToLower(a.Value); {
@@ -159,6 +158,6 @@ func sortedAttributes(of map[string]string) (out []telemetry.Attribute) {
 
 // countDevices is asked by a page that has been shown: a count looks at every device, the first of a list need not.
 func countDevices(v *visit) (answer, error) {
-	count, err := get[api.DeviceCount](v, "/api/v1/device-count", v.r.URL.Query())
+	count, err := get[v1.DeviceCount](v, "/api/v1/device-count", v.r.URL.Query())
 	return asJSON{count}, err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/store"
@@ -17,16 +18,16 @@ import (
 // hampered is a cluster in an upgrade, in which the shard of one device has no leader.
 type hampered struct{ api.Reader }
 
-func (h hampered) Devices(ctx context.Context, q api.DeviceQuery) ([]api.Device, error) {
+func (h hampered) Devices(ctx context.Context, q api.DeviceQuery) ([]v1.Device, error) {
 	if q.Search != "" {
-		return nil, api.ErrConflict
+		return nil, v1.ErrConflict
 	}
 	return h.Reader.Devices(ctx, q)
 }
 
-func (h hampered) Device(ctx context.Context, id string) (api.Device, error) {
+func (h hampered) Device(ctx context.Context, id string) (v1.Device, error) {
 	if id == "away" {
-		return api.Device{}, &api.UnavailableError{Reason: "shard 3 has no leader"}
+		return v1.Device{}, &api.UnavailableError{Reason: "shard 3 has no leader"}
 	}
 	return h.Reader.Device(ctx, id)
 }
@@ -74,7 +75,7 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 		{telemetry.Anomaly{Device: "deleted", Cause: "spike", Sensor: "t"}, []string{"no readings to plot", "Mark as normal"}},
 	} {
 		c.ID, c.Opened, c.Severity = fmt.Sprint("0-1-", i), 2e6, 60
-		s.cluster.AddAnomaly(api.EventOpened, c.Anomaly)
+		s.cluster.AddAnomaly(v1.EventOpened, c.Anomaly)
 		b.get("/anomalies/"+c.ID).has(http.StatusOK, c.want...)
 	}
 	b.post("/devices/pump-1/maintenance", url.Values{"for": {"soon"}}).has(http.StatusBadRequest, "4h or 7d")

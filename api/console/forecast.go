@@ -4,7 +4,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
@@ -21,11 +20,11 @@ func forecastAddress(device, sensor string, form url.Values) string {
 
 // plottedForecast is the Forecast of static/chart.js. Times are milliseconds.
 type plottedForecast struct {
-	Points    [][6]api.Float `json:"points"` // time, value, and the 80 and 95 % intervals
-	Latest    api.Float      `json:"latest"`
-	Threshold *api.Float     `json:"threshold"`
-	Reached   *api.Float     `json:"reached"`
-	Summary   string         `json:"summary"`
+	Points    [][6]v1.Float `json:"points"` // time, value, and the 80 and 95 % intervals
+	Latest    v1.Float      `json:"latest"`
+	Threshold *v1.Float     `json:"threshold"`
+	Reached   *v1.Float     `json:"reached"`
+	Summary   string        `json:"summary"`
 }
 
 // readForecast takes the parameters of GET /api/v1/devices/{id}/forecast.
@@ -38,9 +37,9 @@ func readForecast(v *visit) (answer, error) {
 	for _, p := range f.Points {
 		at := milliseconds(p.Time)
 		if f.Means {
-			at += api.Float(f.StepSeconds * 1000 / 2)
+			at += v1.Float(f.StepSeconds * 1000 / 2)
 		}
-		out.Points = append(out.Points, [...]api.Float{at, p.Value, p.Low80, p.High80, p.Low95, p.High95})
+		out.Points = append(out.Points, [...]v1.Float{at, p.Value, p.Low80, p.High80, p.Low95, p.High95})
 	}
 	if t := f.Threshold; t != nil {
 		out.Threshold, out.Summary = &t.Value, "From its latest reading, the sensor "+f.Outlook()+". "+out.Summary

@@ -15,7 +15,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 
@@ -50,11 +50,11 @@ func instant(at any) time.Time {
 	switch t := at.(type) {
 	case time.Time:
 		return t
-	case *api.Time:
+	case *v1.Time:
 		if t != nil {
 			return instant(*t)
 		}
-	case api.Time:
+	case v1.Time:
 		return instant(int64(t))
 	case int64:
 		if t != 0 {

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func TestValuesAreWrittenForPeople(t *testing.T) {
 	for _, c := range [][2]string{
 		{count(uint64(1234567)), "1,234,567"}, {count(-1000), "-1,000"}, {count((*int64)(nil)), absent},
-		{number(api.Float(21.5249)), "21.52"}, {number(101325.4), "101,325"}, {number(math.NaN()), absent}, {number(1e300), "1e+300"},
+		{number(v1.Float(21.5249)), "21.52"}, {number(101325.4), "101,325"}, {number(math.NaN()), absent}, {number(1e300), "1e+300"},
 		{rate(0), "0"}, {rate(0.001), "0.1"}, {rate(9.99), "10"}, {rate(1999.6), "2,000"},
 		{byteSize(1023), "1,023 B"}, {byteSize(1536), "1.5 KiB"}, {byteSize(int64(300) << 30), "300 GiB"},
 		{formatDuration(2500 * time.Microsecond), "2.5 ms"}, {formatDuration(3 * time.Hour), "3 h"}, {formatDuration(math.MinInt64), "-106752 days"},
@@ -21,7 +21,7 @@ func TestValuesAreWrittenForPeople(t *testing.T) {
 		{clip(2, []byte("äöü")), "äö…"}, {clip(3, "äöü"), "äöü"},
 		{string(code("run `a <b>` or `<c")), "run <code>a &lt;b&gt;</code> or `&lt;c"},
 		{sentence("node n1 is dead"), "Node n1 is dead."}, {sentence("http.tls is off"), "http.tls is off."},
-		{string(timeElement(api.Time(1_500_000))), `<time datetime="1970-01-01T00:00:01.500Z">1970-01-01 00:00:01 UTC</time>`}, {string(timeElement((*api.Time)(nil))), absent},
+		{string(timeElement(v1.Time(1_500_000))), `<time datetime="1970-01-01T00:00:01.500Z">1970-01-01 00:00:01 UTC</time>`}, {string(timeElement((*v1.Time)(nil))), absent},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("got %q, want %q", c[0], c[1])

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
@@ -19,7 +18,7 @@ type incident struct {
 	v1.Alert
 	Query  string // of the list, with its question mark
 	Model  string // of an alert group, which has no device
-	Of     section[api.Device]
+	Of     section[v1.Device]
 	Peers  section[peers]
 	Plot   *plot
 	Sensed bool // it is about a reading, not about silence or a rule
@@ -34,7 +33,7 @@ type incident struct {
 func showAlert(v *visit) (answer, error) {
 	id := v.r.PathValue("id")
 	a, err := v.api.Alert(v.ctx(), id)
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return nil, failure(http.StatusNotFound, "Alert %.140q does not exist or has expired. See the Alerts page.", id)
 	} else if err != nil {
 		return nil, err

@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/firmware/rollout"
-	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 func jobPages() []page {
@@ -21,7 +21,7 @@ func jobPages() []page {
 	}
 }
 
-type job struct{ jobs.Job }
+type job struct{ jobspec.Job }
 
 // Open reports whether the job has not ended.
 func (j job) Open() bool {
@@ -89,8 +89,8 @@ func showJob(v *visit) (answer, error) {
 	id, query := v.r.PathValue("id"), v.r.URL.Query()
 	var data struct {
 		Job        job
-		Rollout    *rollout.Rollout // that drives it
-		Executions api.JobExecutionList
+		Rollout    *rolloutspec.Rollout // that drives it
+		Executions v1.JobExecutionList
 		Problem    string
 	}
 	var err error
@@ -98,13 +98,13 @@ func showJob(v *visit) (answer, error) {
 		func() { data.Job.Job, err = v.api.Job(v.ctx(), id) },
 		func() {
 			var err error
-			data.Executions, err = get[api.JobExecutionList](v, "/api/v1/jobs/"+url.PathEscape(id)+"/executions",
+			data.Executions, err = get[v1.JobExecutionList](v, "/api/v1/jobs/"+url.PathEscape(id)+"/executions",
 				url.Values{"status": {query.Get("status")}, "cursor": {query.Get("cursor")}, "limit": {strconv.Itoa(rowsMax)}})
 			data.Problem = detail(err)
 		},
 	)
 	if data.Job.Owner == "firmware" {
-		data.Rollout, _ = get[*rollout.Rollout](v, "/api/v1/firmware/rollouts/"+url.PathEscape(id), nil) // a job that takes one back has another id
+		data.Rollout, _ = get[*rolloutspec.Rollout](v, "/api/v1/firmware/rollouts/"+url.PathEscape(id), nil) // a job that takes one back has another id
 	}
 	return view{template: "job", title: "Job " + id, data: data}, err
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -46,7 +46,7 @@ func (v *visit) login(status int, next, problem string) answer {
 }
 
 // loginFor stands in place of a page that the visitor may not see.
-func (v *visit) loginFor(p *api.Problem) answer {
+func (v *visit) loginFor(p *v1.Problem) answer {
 	problem := p.Detail
 	switch {
 	case p.Status == http.StatusForbidden:

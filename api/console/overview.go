@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -33,8 +32,8 @@ func overviewPages() []page {
 
 // cluster is the status and the rates, joined.
 type cluster struct {
-	Status      api.Status
-	Live        api.Live
+	Status      v1.Status
+	Live        v1.Live
 	LiveProblem string
 	Zones       []zone
 	Shards      []shard
@@ -47,14 +46,14 @@ type zone struct {
 }
 
 type node struct {
-	api.Node
-	Live            *api.LiveNode // nil if it did not say
+	v1.Node
+	Live            *v1.LiveNode // nil if it did not say
 	Leads, Replicas int
 }
 
 type shard struct {
-	api.Shard
-	Traffic api.Traffic
+	v1.Shard
+	Traffic v1.Traffic
 	Tone    string
 	State   string
 }
@@ -64,7 +63,7 @@ func askCluster(v *visit) (c cluster, err error) {
 		func() { c.Status, err = v.api.Status(v.ctx()) },
 		func() {
 			var err error
-			c.Live, err = get[api.Live](v, "/api/v1/live", url.Values{"devices": {strconv.Itoa(shortListMax)}})
+			c.Live, err = get[v1.Live](v, "/api/v1/live", url.Values{"devices": {strconv.Itoa(shortListMax)}})
 			c.LiveProblem = detail(err)
 		},
 	)
@@ -85,7 +84,7 @@ func (c *cluster) join() {
 			n.Live = &c.Live.Nodes[i]
 		}
 	}
-	traffic := map[telemetry.ShardID]api.Traffic{}
+	traffic := map[telemetry.ShardID]v1.Traffic{}
 	for _, l := range c.Live.Shards {
 		traffic[l.ID] = l.Traffic
 	}
@@ -111,12 +110,12 @@ func (c *cluster) join() {
 	}
 }
 
-func answers(state string) bool { return state == api.NodeAlive || state == api.NodeDraining }
+func answers(state string) bool { return state == v1.NodeAlive || state == v1.NodeDraining }
 
-func judge(s api.Shard, t api.Traffic, nodes map[telemetry.NodeID]*node) shard {
+func judge(s v1.Shard, t v1.Traffic, nodes map[telemetry.NodeID]*node) shard {
 	voting := 0
 	for _, r := range s.Replicas {
-		if n := nodes[r.Node]; n != nil && answers(n.State) && r.Role != api.RoleNonvoter {
+		if n := nodes[r.Node]; n != nil && answers(n.State) && r.Role != v1.RoleNonvoter {
 			voting++
 		}
 	}

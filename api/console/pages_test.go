@@ -15,12 +15,15 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/device/audit/chain"
 	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -43,31 +46,31 @@ func TestTemplatesParseAndHaveNothingInline(t *testing.T) {
 
 type withStatus struct {
 	api.Cluster
-	status api.Status
+	status v1.Status
 }
 
-func (c withStatus) Status(context.Context) (api.Status, error) { return c.status, nil }
+func (c withStatus) Status(context.Context) (v1.Status, error) { return c.status, nil }
 
-func siteWith(t *testing.T, status api.Status) *browser {
+func siteWith(t *testing.T, status v1.Status) *browser {
 	return newSite(t, auth.Viewer, func(b *api.Backend) { b.Cluster = withStatus{b.Cluster, status} }).browser(auth.None)
 }
 
 func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
-	status := api.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{
+	status := v1.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{
 		alarm.New(alarm.ZoneLost, "zone/c", "zone c is lost"),
 		alarm.New(alarm.NodeDown, "node/n2", "node n2 (zone c) is dead"),
 		alarm.New(alarm.ShardsLeaderless, "", "1 of 4096 shards have no leader"),
 		alarm.New(alarm.Other, "node/n0", "node n0: `<new>` trouble"),
 	}}
 	for i := range 99 {
-		n := api.Node{ID: telemetry.NodeID(fmt.Sprint("n", i)), Zone: telemetry.Zone('a' + rune(i%3)), State: api.NodeAlive, MQTT: "10.0.0.1:1883"}
+		n := v1.Node{ID: telemetry.NodeID(fmt.Sprint("n", i)), Zone: telemetry.Zone('a' + rune(i%3)), State: v1.NodeAlive, MQTT: "10.0.0.1:1883"}
 		if n.Zone == "c" {
-			n.State = api.NodeDead
+			n.State = v1.NodeDead
 		}
 		status.Nodes = append(status.Nodes, n)
 	}
 	for i := range 4096 {
-		status.Shards = append(status.Shards, api.Shard{ID: telemetry.ShardID(i), Leader: "n0", Replicas: []api.Replica{{Node: "n0"}, {Node: "n1"}, {Node: "n2"}}})
+		status.Shards = append(status.Shards, v1.Shard{ID: telemetry.ShardID(i), Leader: "n0", Replicas: []v1.Replica{{Node: "n0"}, {Node: "n1"}, {Node: "n2"}}})
 	}
 	status.Shards[4000].Leader = ""
 	r := siteWith(t, status).get("/").has(http.StatusOK, "66 of 99 nodes up in 3 zones", "4,095 of 4,096 shards", "Shard 4000: no leader",
@@ -78,14 +81,14 @@ func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
 }
 
 func TestOverviewBeforeThereIsACluster(t *testing.T) {
-	b := siteWith(t, api.Status{Nodes: []api.Node{{ID: "n0", Zone: "a", State: api.NodeAlive}}})
+	b := siteWith(t, v1.Status{Nodes: []v1.Node{{ID: "n0", Zone: "a", State: v1.NodeAlive}}})
 	b.get("/").has(http.StatusOK, "sluice cluster init", "!cluster healthy")
 	b.get("/shards").has(http.StatusOK, "sluice cluster init")
 }
 
 func TestRemedyFollowsTheCodeAndNotTheText(t *testing.T) {
 	failing := alarm.New(alarm.ConnectorFailing, "sink/timeclock", "sink timeclock has been failing")
-	b := siteWith(t, api.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{failing}})
+	b := siteWith(t, v1.Status{ClusterID: "c1", AlarmDetails: []alarm.Alarm{failing}})
 	b.get("/").has(http.StatusOK, "guides/connectors.md", "!NTP")
 }
 
@@ -110,10 +113,10 @@ type auditLog struct {
 	cutAt   int
 }
 
-func (l auditLog) AuditLines(_ context.Context, s audit.Selection, each func([]byte) error) error {
+func (l auditLog) AuditLines(_ context.Context, s chain.Selection, each func([]byte) error) error {
 	for i, r := range l.records {
 		if l.cutAt > 0 && i == l.cutAt {
-			return api.ErrUnavailable
+			return v1.ErrUnavailable
 		}
 		if at := instant(r.Time); !at.Before(s.From) && (s.To.IsZero() || at.Before(s.To)) {
 			line, _ := json.Marshal(r)
@@ -161,8 +164,8 @@ type stagedJobs struct {
 	advanced chan int
 }
 
-func (stagedJobs) Get(_ context.Context, id string) (jobs.Job, error) {
-	return jobs.Job{Spec: jobs.Spec{ID: id, Owner: id, Stages: []jobs.Stage{{Devices: 1}, {Percent: 10}}}, Status: "IN_PROGRESS"}, nil
+func (stagedJobs) Get(_ context.Context, id string) (jobspec.Job, error) {
+	return jobspec.Job{Spec: jobspec.Spec{ID: id, Owner: id, Stages: []jobspec.Stage{{Devices: 1}, {Percent: 10}}}, Status: "IN_PROGRESS"}, nil
 }
 
 func (stagedJobs) Executions(context.Context, string, jobs.Selection) ([]executions.Execution, error) {
@@ -176,7 +179,7 @@ func (s stagedJobs) Advance(_ context.Context, _ string, to int) error {
 
 type heldRollouts struct{ api.Rollouts }
 
-func (heldRollouts) Get(context.Context, string) (r rollout.Rollout, _ error) {
+func (heldRollouts) Get(context.Context, string) (r rolloutspec.Rollout, _ error) {
 	r.Model, r.Version, r.State, r.Running, r.Devices = "x1", "2.0", "held", 1, 20
 	return r, nil
 }
@@ -194,7 +197,7 @@ func TestAJobIsAdvancedUnlessARolloutDrivesIt(t *testing.T) {
 
 func TestOverviewWarnsOfAnOpenAPIFirst(t *testing.T) {
 	const notice = "the HTTP API is open: anyone has the role admin. Set http.auth.anonymous to none"
-	page := siteWith(t, api.Status{ClusterID: "c1", Notices: []string{notice}}).get("/").has(http.StatusOK, `class="note warn">The HTTP API is open`, `!id="notices"`).body
+	page := siteWith(t, v1.Status{ClusterID: "c1", Notices: []string{notice}}).get("/").has(http.StatusOK, `class="note warn">The HTTP API is open`, `!id="notices"`).body
 	if strings.Index(page, "API is open") > strings.Index(page, "Messages/s") {
 		t.Error("the warning comes after the figures")
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	compared "github.com/sluice-iot/sluice/internal/model/peers"
 )
@@ -40,13 +39,13 @@ func readPeerBand(v *visit, name, device string, query url.Values) (answer, erro
 	if err != nil {
 		return nil, err
 	}
-	out := series{Rows: [][6]api.Float{}, Learning: api.Float(math.NaN()), Whole: true, Next: "end", Peers: []peerLine{{Device: "median", Rows: [][2]api.Float{}}}}
+	out := series{Rows: [][6]v1.Float{}, Learning: v1.Float(math.NaN()), Whole: true, Next: "end", Peers: []peerLine{{Device: "median", Rows: [][2]v1.Float{}}}}
 	for _, s := range band.Steps {
-		if out.Peers[0].Rows = append(out.Peers[0].Rows, [...]api.Float{milliseconds(s.Time), s.Median}); given(s.Value) {
-			out.Rows = append(out.Rows, [...]api.Float{milliseconds(s.Time), s.Value, s.Median, s.Low, s.High, 0})
+		if out.Peers[0].Rows = append(out.Peers[0].Rows, [...]v1.Float{milliseconds(s.Time), s.Median}); given(s.Value) {
+			out.Rows = append(out.Rows, [...]v1.Float{milliseconds(s.Time), s.Value, s.Median, s.Low, s.High, 0})
 		}
 	}
-	list, err := get[api.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "source": {compared.SourcePrefix + name}})
-	out.Anomalies = append([]api.Anomaly{}, list.Anomalies...)
+	list, err := get[v1.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "source": {compared.SourcePrefix + name}})
+	out.Anomalies = append([]v1.Anomaly{}, list.Anomalies...)
 	return asJSON{out}, err
 }

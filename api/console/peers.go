@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 const (
@@ -21,13 +21,13 @@ type peers struct {
 	Sensor     string
 	where      string
 
-	Some              []api.DeviceReading // the most surprising ones
+	Some              []v1.DeviceReading // the most surprising ones
 	Compared          int
 	Sample            bool // there are more
-	Low, Median, High api.Float
+	Low, Median, High v1.Float
 }
 
-func peersOf(v *visit, d *api.Device, model, sensor string) (p peers, err error) {
+func peersOf(v *visit, d *v1.Device, model, sensor string) (p peers, err error) {
 	switch {
 	case model != "":
 		p = peers{Kind: "model", Name: model, where: "attributes." + modelAttribute + " = " + quoted(model)}
@@ -37,15 +37,15 @@ func peersOf(v *visit, d *api.Device, model, sensor string) (p peers, err error)
 	if p.Sensor = sensor; p.where == "" || sensor == "" {
 		return p, nil
 	}
-	list, err := get[api.DeviceReadingList](v, "/api/v1/latest", url.Values{"where": {p.where}, "sensor": {sensor}, "limit": {strconv.Itoa(peersAsked)}})
-	all := slices.DeleteFunc(list.Readings, func(r api.DeviceReading) bool { return r.DeviceID == d.ID })
+	list, err := get[v1.DeviceReadingList](v, "/api/v1/latest", url.Values{"where": {p.where}, "sensor": {sensor}, "limit": {strconv.Itoa(peersAsked)}})
+	all := slices.DeleteFunc(list.Readings, func(r v1.DeviceReading) bool { return r.DeviceID == d.ID })
 	if len(all) == 0 {
 		return p, err
 	}
 	p.Compared, p.Sample = len(all), list.Next != ""
-	slices.SortFunc(all, func(a, b api.DeviceReading) int { return cmp.Compare(a.Value, b.Value) })
+	slices.SortFunc(all, func(a, b v1.DeviceReading) int { return cmp.Compare(a.Value, b.Value) })
 	p.Low, p.Median, p.High = all[0].Value, all[len(all)/2].Value, all[len(all)-1].Value
-	slices.SortFunc(all, func(a, b api.DeviceReading) int {
+	slices.SortFunc(all, func(a, b v1.DeviceReading) int {
 		return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.DeviceID, b.DeviceID))
 	})
 	p.Some = all[:min(len(all), peersShown)]

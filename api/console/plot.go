@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -72,7 +72,7 @@ func (p *plot) Settings() (string, error) {
 }
 
 // plotOfPeriod shows the latest readings of a sensor, up to now or up to the last of them.
-func plotOfPeriod(device string, latest *api.Reading, period string, untilLast bool) (*plot, error) {
+func plotOfPeriod(device string, latest *v1.Reading, period string, untilLast bool) (*plot, error) {
 	p := newPlot(device, latest.Sensor)
 	p.Boolean = isBoolean(latest)
 	end := latest.Time.Time()
@@ -94,10 +94,10 @@ func plotOfPeriod(device string, latest *api.Reading, period string, untilLast b
 	return p, nil
 }
 
-func isBoolean(r *api.Reading) bool { return r != nil && r.Quality&telemetry.QualityBool != 0 }
+func isBoolean(r *v1.Reading) bool { return r != nil && r.Quality&telemetry.QualityBool != 0 }
 
 // plotAround shows the readings before and after the opening of an anomaly.
-func plotAround(device, sensor string, a *api.Anomaly) *plot {
+func plotAround(device, sensor string, a *v1.Anomaly) *plot {
 	p := newPlot(device, sensor)
 	p.From, p.Before, p.Limit, p.Anomaly = a.Opened.Time().UnixMilli(), readingsPlotted/4, readingsPlotted/2, a.ID
 	p.Rule = a.Rule != ""
@@ -109,25 +109,25 @@ func plotAround(device, sensor string, a *api.Anomaly) *plot {
 
 // series is the Series of static/plot.js.
 type series struct {
-	Rows      [][6]api.Float `json:"rows"`              // time in milliseconds, value, expected, low, high, score
-	Learning  api.Float      `json:"learning"`          // time of the last of them that came during the warm-up, or null
-	Rollups   bool           `json:"rollups,omitempty"` // the first rows stand for expired readings
-	Invalid   bool           `json:"invalid,omitempty"` // readings were left out
-	Omitted   int            `json:"omitted,omitempty"` // readings that downsampling has dropped
-	Whole     bool           `json:"whole"`
-	More      bool           `json:"more"`
-	Next      string         `json:"next"`
-	Anomalies []api.Anomaly  `json:"anomalies"`
-	Peers     []peerLine     `json:"peers"`
-	Problem   string         `json:"problem,omitempty"` // why rollups, anomalies or peers are missing
+	Rows      [][6]v1.Float `json:"rows"`              // time in milliseconds, value, expected, low, high, score
+	Learning  v1.Float      `json:"learning"`          // time of the last of them that came during the warm-up, or null
+	Rollups   bool          `json:"rollups,omitempty"` // the first rows stand for expired readings
+	Invalid   bool          `json:"invalid,omitempty"` // readings were left out
+	Omitted   int           `json:"omitted,omitempty"` // readings that downsampling has dropped
+	Whole     bool          `json:"whole"`
+	More      bool          `json:"more"`
+	Next      string        `json:"next"`
+	Anomalies []v1.Anomaly  `json:"anomalies"`
+	Peers     []peerLine    `json:"peers"`
+	Problem   string        `json:"problem,omitempty"` // why rollups, anomalies or peers are missing
 }
 
 type peerLine struct {
-	Device string         `json:"device"`
-	Rows   [][2]api.Float `json:"rows"` // time, mean
+	Device string        `json:"device"`
+	Rows   [][2]v1.Float `json:"rows"` // time, mean
 }
 
-func milliseconds(t api.Time) api.Float { return api.Float(t) / 1000 }
+func milliseconds(t v1.Time) v1.Float { return v1.Float(t) / 1000 }
 
 // readSeries takes the parameters of GET /api/v1/devices/{id}/expected, and peers.
 func readSeries(v *visit) (answer, error) {
@@ -137,18 +137,18 @@ func readSeries(v *visit) (answer, error) {
 	}
 	peers := query.Get("peers")
 	query.Del("peers")
-	list, err := get[api.ExpectedList](v, "/api/v1/devices/"+url.PathEscape(id)+"/expected", query)
+	list, err := get[v1.ExpectedList](v, "/api/v1/devices/"+url.PathEscape(id)+"/expected", query)
 	if err != nil {
 		return nil, err
 	}
-	out := series{Rows: make([][6]api.Float, 0, len(list.Readings)), Learning: api.Float(math.NaN()), Whole: list.Whole, More: list.More, Next: list.Next, Peers: []peerLine{}}
+	out := series{Rows: make([][6]v1.Float, 0, len(list.Readings)), Learning: v1.Float(math.NaN()), Whole: list.Whole, More: list.More, Next: list.Next, Peers: []peerLine{}}
 	out.Omitted = list.Omitted
 	for _, r := range list.Readings {
 		if r.Invalid {
 			out.Invalid = true
 			continue
 		}
-		out.Rows = append(out.Rows, [...]api.Float{milliseconds(r.Time), r.Value, r.Expected, r.Low, r.High, api.Float(r.Score)})
+		out.Rows = append(out.Rows, [...]v1.Float{milliseconds(r.Time), r.Value, r.Expected, r.Low, r.High, v1.Float(r.Score)})
 		if r.Warmup {
 			out.Learning = milliseconds(r.Time)
 		}
@@ -157,8 +157,8 @@ func readSeries(v *visit) (answer, error) {
 	if list.More && len(list.Readings) > 0 {
 		of.Set("to", (list.Readings[len(list.Readings)-1].Time + 1).String())
 	}
-	anomalies, err := get[api.AnomalyList](v, "/api/v1/anomalies", of)
-	out.Anomalies = append([]api.Anomaly{}, anomalies.Anomalies...)
+	anomalies, err := get[v1.AnomalyList](v, "/api/v1/anomalies", of)
+	out.Anomalies = append([]v1.Anomaly{}, anomalies.Anomalies...)
 	err = errors.Join(err, out.prependRollups(v, id, query))
 	if peers != "" && len(list.Readings) > 1 {
 		err = errors.Join(err, out.readPeers(v, peers, query.Get("sensor"), list.Readings))
@@ -170,10 +170,10 @@ func readSeries(v *visit) (answer, error) {
 }
 
 // readPeers adds the means of other devices over the time of some readings.
-func (s *series) readPeers(v *visit, peers, sensor string, of []api.ExpectedReading) error {
+func (s *series) readPeers(v *visit, peers, sensor string, of []v1.ExpectedReading) error {
 	from, to := of[0].Time, of[len(of)-1].Time+1
 	step := max(to.Time().Sub(from.Time())/time.Duration(min(len(of), readingsPlotted/2)), time.Millisecond).Truncate(time.Millisecond)
-	list, err := get[api.DeviceBucketList](v, "/api/v1/readings", url.Values{
+	list, err := get[v1.DeviceBucketList](v, "/api/v1/readings", url.Values{
 		"devices": {peers}, "sensor": {sensor}, "from": {from.String()}, "to": {to.String()}, "step": {step.String()}, "agg": {"avg"}, "limit": {strconv.Itoa(2 * readingsPlotted * peersShown)},
 	})
 	for _, b := range list.Buckets {
@@ -182,7 +182,7 @@ func (s *series) readPeers(v *visit, peers, sensor string, of []api.ExpectedRead
 			i, s.Peers = len(s.Peers), append(s.Peers, peerLine{Device: b.DeviceID})
 		}
 		if b.Avg != nil && b.Sensor == sensor {
-			s.Peers[i].Rows = append(s.Peers[i].Rows, [...]api.Float{milliseconds(b.Time + api.Time(step.Microseconds()/2)), *b.Avg})
+			s.Peers[i].Rows = append(s.Peers[i].Rows, [...]v1.Float{milliseconds(b.Time + v1.Time(step.Microseconds()/2)), *b.Avg})
 		}
 	}
 	return err

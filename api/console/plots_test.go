@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/store"
@@ -73,15 +72,15 @@ func TestTimesInTextsBecomeElements(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
-	siteWith(t, api.Status{ClusterID: "c", Alarms: []string{"gateway g has been offline since 2026-01-23T15:24:46Z"}}).get("/").has(http.StatusOK, element)
+	siteWith(t, v1.Status{ClusterID: "c", Alarms: []string{"gateway g has been offline since 2026-01-23T15:24:46Z"}}).get("/").has(http.StatusOK, element)
 }
 
 func TestOverviewShowsFullnessAndPromisesNoSecondLoss(t *testing.T) {
-	status := api.Status{
+	status := v1.Status{
 		ClusterID: "c", ZoneSafe: true, Tolerance: v1.ToleratesZone,
 		Headroom: &v1.Headroom{AfterZoneLoss: v1.HeadroomLimit{Ratio: 0.89}},
 		Storage:  &v1.Storage{Bytes: new(int64(3 << 30)), Retention: "30d"},
-		Nodes: []api.Node{
+		Nodes: []v1.Node{
 			{ID: "n0", Resources: &v1.NodeResources{DiskBytes: 100 << 30, DiskFreeBytes: 90 << 30, MemoryBytes: 700 << 20, MemoryLimit: 1 << 30}},
 			{ID: "n1", Resources: &v1.NodeResources{DiskBytes: 100 << 30, DiskFreeBytes: 25 << 30, MemoryBytes: 800 << 20, MemoryLimit: 4 << 30}},
 			{ID: "n2"},

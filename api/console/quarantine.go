@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -46,12 +46,12 @@ func listView[T any](template string, list T, err error) (answer, error) {
 
 // listQuarantine is not live: each time, all shards send all that they keep.
 func listQuarantine(v *visit) (answer, error) {
-	l, err := get[api.QuarantineList](v, "/api/v1/quarantine", byDevice(v))
+	l, err := get[v1.QuarantineList](v, "/api/v1/quarantine", byDevice(v))
 	return listView("quarantine", l, err)
 }
 
 type quarantined struct {
-	api.Quarantined
+	v1.Quarantined
 	Hex     string // the beginning of a payload that is no text
 	Draft   string
 	Problem string
@@ -59,7 +59,7 @@ type quarantined struct {
 
 func askQuarantined(v *visit) (q quarantined, err error) {
 	const hexBytesMax = 512
-	q.Quarantined, err = get[api.Quarantined](v, "/api/v1/quarantine/"+url.PathEscape(v.r.PathValue("id")), nil)
+	q.Quarantined, err = get[v1.Quarantined](v, "/api/v1/quarantine/"+url.PathEscape(v.r.PathValue("id")), nil)
 	if q.Draft = visible(q.Payload); !utf8.Valid(q.Payload) {
 		q.Hex = hex.Dump(q.Payload[:min(hexBytesMax, len(q.Payload))])
 	}
@@ -73,7 +73,7 @@ func showQuarantined(v *visit) (answer, error) {
 
 func settleQuarantined(v *visit) (answer, error) {
 	id, draft := v.r.PathValue("id"), strings.ReplaceAll(v.r.PostForm.Get("payload"), "\r\n", "\n")
-	var counts api.Counts
+	var counts v1.Counts
 	var err error
 	switch act := v.r.PostForm.Get("do"); {
 	case act == "drop":
@@ -98,7 +98,7 @@ func settleQuarantined(v *visit) (answer, error) {
 }
 
 // notReplayed shows the message again, with what was typed.
-func notReplayed(v *visit, draft string, counts api.Counts, cause error) (answer, error) {
+func notReplayed(v *visit, draft string, counts v1.Counts, cause error) (answer, error) {
 	status, problem := http.StatusUnprocessableEntity, detail(cause)
 	if len(counts.Errors) > 0 && counts.Unknown == 0 {
 		problem = "the message was rejected again: " + counts.Errors[0].Reason

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // How templates write readings.
 
 // exact has all the digits that a meter or a position needs, without the noise of arithmetic.
-func exact(f api.Float) string {
+func exact(f v1.Float) string {
 	if math.IsNaN(float64(f)) {
 		return "–"
 	}
@@ -22,7 +22,7 @@ func exact(f api.Float) string {
 }
 
 // reading is a value as the device has written it.
-func reading(r api.Reading) string {
+func reading(r v1.Reading) string {
 	if r.Text != nil {
 		return cmp.Or(visible(*r.Text), emptyState)
 	}
@@ -33,20 +33,20 @@ func reading(r api.Reading) string {
 }
 
 // score is that of a reading.
-func score(r api.Reading) string {
+func score(r v1.Reading) string {
 	if r.Quality&telemetry.QualityMarked != 0 {
 		return absent
 	}
 	if r.Quality&telemetry.QualityWarmup != 0 {
 		return "learning"
 	}
-	return points(api.Float(r.Score))
+	return points(v1.Float(r.Score))
 }
 
-func points(score api.Float) string { return strconv.FormatFloat(float64(score), 'f', 2, 64) }
+func points(score v1.Float) string { return strconv.FormatFloat(float64(score), 'f', 2, 64) }
 
 // beside writes a forecast with the digits that tell the edges of the band of an anomaly apart.
-func beside(a api.Anomaly, f api.Float) string {
+func beside(a v1.Anomaly, f v1.Float) string {
 	width := float64(a.High - a.Low)
 	if !(width > 1e-12) || math.IsNaN(float64(f)) || math.Abs(float64(f)) > 1e15 {
 		return exact(f)
@@ -55,12 +55,12 @@ func beside(a api.Anomaly, f api.Float) string {
 }
 
 // given reports whether a number is one: other programs need not tell all.
-func given(f api.Float) bool { return !math.IsNaN(float64(f)) }
+func given(f v1.Float) bool { return !math.IsNaN(float64(f)) }
 
 func grade(severity any) string { return anomaly.Grade(float(severity)) }
 
 // step is how long one of a message took, in milliseconds; nothing if it has not happened.
-func step(ms *api.Float) string {
+func step(ms *v1.Float) string {
 	if ms == nil {
 		return ""
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // expiredPeriod is shown for a sensor that has no readings left, if the plot has no period.
@@ -45,30 +45,30 @@ func (s *series) prependRollups(v *visit, id string, query url.Values) error {
 		return nil
 	}
 	buckets, step, err := expiredBuckets(v, id, query.Get("sensor"), shown)
-	var rows [][6]api.Float
-	none := api.Float(math.NaN())
+	var rows [][6]v1.Float
+	none := v1.Float(math.NaN())
 	for _, b := range buckets {
 		from := max(b.Time.Time().UnixMilli(), shown.from.UnixMilli())
 		to := min(b.Time.Time().Add(step).UnixMilli(), shown.to.UnixMilli())
 		if len(s.Rows) > 0 {
 			to = min(to, int64(s.Rows[0][0]))
 		}
-		for i, value := range []*api.Float{b.Min, b.Max} {
+		for i, value := range []*v1.Float{b.Min, b.Max} {
 			if value != nil {
-				rows = append(rows, [...]api.Float{api.Float(from + int64(i)*(to-from)/2), *value, none, none, none, 0})
+				rows = append(rows, [...]v1.Float{v1.Float(from + int64(i)*(to-from)/2), *value, none, none, none, 0})
 			}
 		}
 	}
-	s.Rows, s.Rollups = append(append([][6]api.Float{}, rows...), s.Rows...), len(rows) > 0
+	s.Rows, s.Rollups = append(append([][6]v1.Float{}, rows...), s.Rows...), len(rows) > 0
 	return err
 }
 
 // expiredBuckets returns the buckets that precede all readings of a window, and therefore come from rollups.
-func expiredBuckets(v *visit, id, sensor string, w window) (_ []api.Bucket, step time.Duration, _ error) {
+func expiredBuckets(v *visit, id, sensor string, w window) (_ []v1.Bucket, step time.Duration, _ error) {
 	path, from := "/api/v1/devices/"+url.PathEscape(id)+"/readings", w.from.Truncate(time.Hour)
 	w = w.hourly()
 	query := url.Values{"sensor": {sensor}, "from": {from.Format(time.RFC3339)}, "to": {w.to.Format(time.RFC3339)}, "limit": {"1"}}
-	first, err := get[api.ReadingList](v, path, query)
+	first, err := get[v1.ReadingList](v, path, query)
 	if len(first.Readings) > 0 {
 		w.to = first.Readings[0].Time.Time().Truncate(time.Hour)
 	}
@@ -79,7 +79,7 @@ func expiredBuckets(v *visit, id, sensor string, w window) (_ []api.Bucket, step
 	query.Set("step", w.step.String())
 	query.Set("agg", "min,max")
 	query.Set("limit", strconv.Itoa(2*pointsPerRow))
-	list, err := get[api.BucketList](v, path, query)
-	list.Buckets = slices.DeleteFunc(list.Buckets, func(b api.Bucket) bool { return b.Sensor != query.Get("sensor") }) // its tagged series
+	list, err := get[v1.BucketList](v, path, query)
+	list.Buckets = slices.DeleteFunc(list.Buckets, func(b v1.Bucket) bool { return b.Sensor != query.Get("sensor") }) // its tagged series
 	return list.Buckets, w.step, err
 }

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -213,10 +213,10 @@ func together(all ...func()) {
 
 // failure is an error whose text names cause and remedy.
 func failure(status int, format string, args ...any) error {
-	return &api.Problem{Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}
+	return &v1.Problem{Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}
 }
 
-func problemOf(err error) (p *api.Problem) {
+func problemOf(err error) (p *v1.Problem) {
 	var answered *client.Error
 	switch {
 	case errors.As(err, &answered):

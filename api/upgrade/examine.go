@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
@@ -19,7 +19,7 @@ type release struct {
 }
 
 // releases lists what the nodes run that are there, the highest level first.
-func releases(st *api.Status) (out []release) {
+func releases(st *v1.Status) (out []release) {
 	for _, n := range st.Nodes {
 		if !there(&n) {
 			continue
@@ -36,31 +36,31 @@ func releases(st *api.Status) (out []release) {
 	return out
 }
 
-func there(n *api.Node) bool { return n.State == api.NodeAlive || n.State == api.NodeDraining }
+func there(n *v1.Node) bool { return n.State == v1.NodeAlive || n.State == v1.NodeDraining }
 
 // Examine returns the upgrade that is not finished, nil if there is none.
-func Examine(st *api.Status) *api.Upgrade {
+func Examine(st *v1.Status) *v1.Upgrade {
 	all := releases(st)
 	if len(all) == 0 || len(all) == 1 && all[0].level <= st.FeatureLevel {
 		return nil
 	}
-	u := &api.Upgrade{State: api.UpgradePending, FeatureLevel: max(all[0].level, st.FeatureLevel)}
+	u := &v1.Upgrade{State: v1.UpgradePending, FeatureLevel: max(all[0].level, st.FeatureLevel)}
 	if len(all) > 1 {
-		u.State = api.UpgradeRolling
+		u.State = v1.UpgradeRolling
 	}
 	u.Waiting = feature.Between(st.FeatureLevel, u.FeatureLevel)
 	return u
 }
 
 // Describe says in one line how far an upgrade is, and what comes next.
-func Describe(st *api.Status) string {
+func Describe(st *v1.Status) string {
 	u, all := Examine(st), releases(st)
 	switch {
 	case u == nil && st.FeatureLevel == 0:
 		return fmt.Sprintf("no upgrade is in progress according to %s, whose release does not report feature levels", st.Node)
 	case u == nil:
 		return fmt.Sprintf("no upgrade is in progress: the cluster is at feature level %d", st.FeatureLevel)
-	case u.State == api.UpgradePending:
+	case u.State == v1.UpgradePending:
 		text := fmt.Sprintf("the upgrade to %s is not finished: `sluice cluster upgrade` raises the feature level from %d to %d, which cannot be undone", all[0].version, st.FeatureLevel, u.FeatureLevel)
 		if len(u.Waiting) > 0 {
 			text += ". Unavailable until then: " + strings.Join(u.Waiting, "; ")
@@ -83,10 +83,10 @@ func Describe(st *api.Status) string {
 }
 
 // Alarms name nodes that run although they do not understand the cluster's level.
-func Alarms(st *api.Status) []string { return alarm.Texts(AlarmDetails(st)) }
+func Alarms(st *v1.Status) []string { return alarm.Texts(AlarmDetails(st)) }
 
 // AlarmDetails is Alarms with codes and subjects.
-func AlarmDetails(st *api.Status) (out []alarm.Alarm) {
+func AlarmDetails(st *v1.Status) (out []alarm.Alarm) {
 	for _, n := range st.Nodes {
 		if n.FeatureLevel > 0 && n.FeatureLevel < st.FeatureLevel {
 			out = append(out, alarm.Newf(alarm.NodeOutdated, alarm.Node(n.ID),

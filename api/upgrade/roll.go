@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -42,31 +42,31 @@ type Roll struct {
 	Pause    time.Duration // behind each node but the last, for load balancers and clients to come back
 
 	// Status asks any node. It may fail while that one restarts.
-	Status func(context.Context) (api.Status, error)
+	Status func(context.Context) (v1.Status, error)
 	// Restart has a node stopped and started with the release. With Again it must not return before it has stopped.
-	Restart func(context.Context, api.Node) error
+	Restart func(context.Context, v1.Node) error
 	// Waiting hears what the roll waits for, Done of each node that is back.
 	Waiting func(done, total int, what string)
-	Done    func(n api.Node, took time.Duration)
+	Done    func(n v1.Node, took time.Duration)
 }
 
 // Plan lists the nodes that are to be restarted, or says why that is not safe. Nodes that are down come first, since
 // the others wait for them and an earlier roll may have left one so; then zone by zone.
-func (r *Roll) Plan(st *api.Status) ([]api.Node, error) {
+func (r *Roll) Plan(st *v1.Status) ([]v1.Node, error) {
 	if st.ClusterID == "" {
 		return nil, errors.New("the cluster is not initialised: restart its nodes in any order")
 	}
 	if r.Level > 0 && r.Level < st.FeatureLevel {
 		return nil, fmt.Errorf("%s is older than the cluster, which is at feature level %d: a finished upgrade can only be undone by restoring an earlier backup", r.Version, st.FeatureLevel)
 	}
-	var plan []api.Node
+	var plan []v1.Node
 	for _, n := range st.Nodes {
 		if r.Again || !there(&n) || !r.runsOn(&n) {
 			plan = append(plan, n)
 		}
 	}
 	for _, n := range plan {
-		if n.State == api.NodeDraining {
+		if n.State == v1.NodeDraining {
 			return nil, fmt.Errorf("node %s is draining, and a restart would cancel the drain: evict it once it is empty, or run `sluice drain %s --cancel`", n.ID, n.ID)
 		}
 	}
@@ -79,7 +79,7 @@ func (r *Roll) Plan(st *api.Status) ([]api.Node, error) {
 	if few > 0 && len(plan) > 0 && !r.Downtime {
 		return nil, fmt.Errorf("%d of %d shards have fewer than %d replicas and will reject writes while one of their nodes restarts: add nodes or replicas, or pass --allow-downtime", few, len(st.Shards), copiesSafe)
 	}
-	slices.SortFunc(plan, func(a, b api.Node) int {
+	slices.SortFunc(plan, func(a, b v1.Node) int {
 		switch {
 		case there(&a) && !there(&b):
 			return 1
@@ -91,12 +91,12 @@ func (r *Roll) Plan(st *api.Status) ([]api.Node, error) {
 	return plan, nil
 }
 
-func (r *Roll) runsOn(n *api.Node) bool {
+func (r *Roll) runsOn(n *v1.Node) bool {
 	return strings.TrimPrefix(n.Version, "v") == strings.TrimPrefix(r.Version, "v")
 }
 
 // Run restarts the nodes of a plan, each when all others are well. It ends at the first that does not come back.
-func (r *Roll) Run(ctx context.Context, plan []api.Node) error {
+func (r *Roll) Run(ctx context.Context, plan []v1.Node) error {
 	for i, n := range plan {
 		tell := func(what string) { r.Waiting(i, len(plan), what) }
 		othersDown := i < len(plan)-1 && !there(&plan[i+1])
@@ -125,7 +125,7 @@ func goOn(done, total int) string {
 }
 
 // restart returns when the node is back and the cluster well; where others are still down, when the node is back.
-func (r *Roll) restart(ctx context.Context, n api.Node, tell func(string), othersDown bool) error {
+func (r *Roll) restart(ctx context.Context, n v1.Node, tell func(string), othersDown bool) error {
 	tell("restarting " + string(n.ID))
 	restarting, cancel := context.WithTimeout(ctx, r.Patience)
 	defer cancel()
@@ -135,8 +135,8 @@ func (r *Roll) restart(ctx context.Context, n api.Node, tell func(string), other
 		}
 		return fmt.Errorf("restart %s: %w", n.ID, err)
 	}
-	err := r.await(ctx, tell, func(st *api.Status) string {
-		i := slices.IndexFunc(st.Nodes, func(o api.Node) bool { return o.ID == n.ID })
+	err := r.await(ctx, tell, func(st *v1.Status) string {
+		i := slices.IndexFunc(st.Nodes, func(o v1.Node) bool { return o.ID == n.ID })
 		switch {
 		case i < 0: // replaced by a node of another name
 		case !there(&st.Nodes[i]):
@@ -159,7 +159,7 @@ func (r *Roll) restart(ctx context.Context, n api.Node, tell func(string), other
 }
 
 // await returns when missing has found nothing several times in a row.
-func (r *Roll) await(ctx context.Context, tell func(string), missing func(*api.Status) string) error {
+func (r *Roll) await(ctx context.Context, tell func(string), missing func(*v1.Status) string) error {
 	waiting, cancel := context.WithTimeout(ctx, r.Patience)
 	defer cancel()
 	why := "no node responded"
@@ -189,7 +189,7 @@ func (r *Roll) await(ctx context.Context, tell func(string), missing func(*api.S
 }
 
 // unwell says why no node should stop now, "" if any one may.
-func unwell(st *api.Status) string {
+func unwell(st *v1.Status) string {
 	if st.ClusterID == "" || len(st.Shards) == 0 {
 		return fmt.Sprintf("responding node %s has no cluster state yet", st.Node)
 	}
@@ -218,7 +218,7 @@ func unwell(st *api.Status) string {
 			return fmt.Sprintf("shard %d has no leader", s.ID)
 		}
 		for _, rep := range s.Replicas {
-			if rep.Role == api.RoleNonvoter {
+			if rep.Role == v1.RoleNonvoter {
 				return fmt.Sprintf("%s is not a voter in shard %d", rep.Node, s.ID)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,7 +18,7 @@ import (
 // behind for ten more.
 type fleet struct {
 	t        *testing.T
-	st       api.Status
+	st       v1.Status
 	since    map[telemetry.NodeID]time.Time
 	order    []string
 	installs string        // the version that a restart brings; "": the node does not come back
@@ -27,27 +27,27 @@ type fleet struct {
 
 func newFleet(t *testing.T) *fleet {
 	f := &fleet{t: t, since: map[telemetry.NodeID]time.Time{}, installs: "2"}
-	f.st = api.Status{ClusterID: "C", FeatureLevel: 7, Shards: []api.Shard{{Leader: "n0"}}}
+	f.st = v1.Status{ClusterID: "C", FeatureLevel: 7, Shards: []v1.Shard{{Leader: "n0"}}}
 	for i, zone := range []telemetry.Zone{"a", "b", "c", "a"} {
 		id := telemetry.NodeID(fmt.Sprint("n", i))
-		f.st.Nodes = append(f.st.Nodes, api.Node{ID: id, Zone: zone, State: api.NodeAlive, Version: "1", FeatureLevel: 7, Lag: new(uint64(3))})
-		f.st.Shards[0].Replicas = append(f.st.Shards[0].Replicas, api.Replica{Node: id, Role: api.RoleVoter})
+		f.st.Nodes = append(f.st.Nodes, v1.Node{ID: id, Zone: zone, State: v1.NodeAlive, Version: "1", FeatureLevel: 7, Lag: new(uint64(3))})
+		f.st.Shards[0].Replicas = append(f.st.Shards[0].Replicas, v1.Replica{Node: id, Role: v1.RoleVoter})
 	}
 	return f
 }
 
-func (f *fleet) status(context.Context) (api.Status, error) {
+func (f *fleet) status(context.Context) (v1.Status, error) {
 	st := f.st
 	st.Nodes = slices.Clone(st.Nodes)
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		switch age := time.Since(f.since[n.ID]); {
 		case age < 10*time.Second && n.ID == "n0":
-			return api.Status{}, errors.New("connection refused")
+			return v1.Status{}, errors.New("connection refused")
 		case age < f.denies && n.ID == "n0":
-			return api.Status{}, ErrDenied
+			return v1.Status{}, ErrDenied
 		case age < 10*time.Second || n.Version == "":
-			n.State = api.NodeDead
+			n.State = v1.NodeDead
 		case age < 20*time.Second:
 			n.Lag = new(uint64(5000))
 		}
@@ -55,7 +55,7 @@ func (f *fleet) status(context.Context) (api.Status, error) {
 	return st, nil
 }
 
-func (f *fleet) restart(_ context.Context, n api.Node) error {
+func (f *fleet) restart(_ context.Context, n v1.Node) error {
 	for i := range f.st.Nodes {
 		if o := &f.st.Nodes[i]; o.ID == n.ID {
 			o.Version = f.installs
@@ -70,7 +70,7 @@ func (f *fleet) restart(_ context.Context, n api.Node) error {
 // roll returns the nodes that were restarted, and how it ended.
 func (f *fleet) roll(r Roll) string {
 	r.Patience, r.Status, r.Restart = time.Minute, f.status, f.restart
-	r.Waiting, r.Done = func(int, int, string) {}, func(api.Node, time.Duration) {}
+	r.Waiting, r.Done = func(int, int, string) {}, func(v1.Node, time.Duration) {}
 	f.order = nil
 	st, _ := f.status(f.t.Context())
 	plan, err := r.Plan(&st)
@@ -115,14 +115,14 @@ func TestARollEndsWhenARestartHasEndedItsToken(t *testing.T) {
 }
 
 func TestARollStopsNoNodeWhereThatIsNotSafe(t *testing.T) {
-	for want, change := range map[string]func(*api.Status){
-		"[] 2 is older than the cluster":                                    func(st *api.Status) { st.FeatureLevel = 9 },
-		"[] node n1 is draining":                                            func(st *api.Status) { st.Nodes[1].State = api.NodeDraining },
-		"[] 1 of 1 shards have fewer than 3 replicas":                       func(st *api.Status) { st.Shards[0].Replicas = st.Shards[0].Replicas[:2] },
-		"[] n0 was not stopped: timed out after 1m0s: shard 0 has no":       func(st *api.Status) { st.Shards[0].Leader = "" },
-		"[] n0 was not stopped: timed out after 1m0s: n2 is not a voter":    func(st *api.Status) { st.Shards[0].Replicas[2].Role = api.RoleNonvoter },
-		"[] n0 was not stopped: timed out after 1m0s: n2 is not responding": func(st *api.Status) { st.Nodes[2].Lag = nil },
-		"[] n0 was not stopped: timed out after 1m0s: replicas of 1":        func(st *api.Status) { st.Moves = []api.Move{{}} },
+	for want, change := range map[string]func(*v1.Status){
+		"[] 2 is older than the cluster":                                    func(st *v1.Status) { st.FeatureLevel = 9 },
+		"[] node n1 is draining":                                            func(st *v1.Status) { st.Nodes[1].State = v1.NodeDraining },
+		"[] 1 of 1 shards have fewer than 3 replicas":                       func(st *v1.Status) { st.Shards[0].Replicas = st.Shards[0].Replicas[:2] },
+		"[] n0 was not stopped: timed out after 1m0s: shard 0 has no":       func(st *v1.Status) { st.Shards[0].Leader = "" },
+		"[] n0 was not stopped: timed out after 1m0s: n2 is not a voter":    func(st *v1.Status) { st.Shards[0].Replicas[2].Role = v1.RoleNonvoter },
+		"[] n0 was not stopped: timed out after 1m0s: n2 is not responding": func(st *v1.Status) { st.Nodes[2].Lag = nil },
+		"[] n0 was not stopped: timed out after 1m0s: replicas of 1":        func(st *v1.Status) { st.Moves = []v1.Move{{}} },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t)

@@ -86,7 +86,7 @@ func (a *Authorizer) compile() error {
 func (a *Authorizer) Enforced() bool { return a.set.Load().strict }
 
 // Explain judges by the documents in force.
-func (a *Authorizer) Explain(who *Subject, action auth.Action, name string) Explanation {
+func (a *Authorizer) Explain(who *Subject, action auth.Action, name string) auth.Explanation {
 	return a.set.Load().Explain(who, action, name)
 }
 

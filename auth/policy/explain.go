@@ -8,7 +8,7 @@ import (
 )
 
 // Explain judges what a subject wants to do with a topic, a filter or a client id.
-func (s *Set) Explain(who *Subject, a auth.Action, name string) (x Explanation) {
+func (s *Set) Explain(who *Subject, a auth.Action, name string) (x auth.Explanation) {
 	if a == auth.Connect {
 		name = who.ID
 	}

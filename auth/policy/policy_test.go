@@ -224,7 +224,7 @@ func TestTheMissingRuleHelps(t *testing.T) {
 	}
 }
 
-func explain(t *testing.T, text string, who *Subject, a auth.Action, name string) Explanation {
+func explain(t *testing.T, text string, who *Subject, a auth.Action, name string) auth.Explanation {
 	t.Helper()
 	s, err := Compile(map[string]string{"site": text})
 	if err != nil {

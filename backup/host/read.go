@@ -12,19 +12,21 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/transfer"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/services/migration"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
 
@@ -87,7 +89,7 @@ func firmwareOf(st *meta.State) map[string]blob.Ref {
 		out[ref.SHA256] = ref
 	}
 	for _, text := range st.Settings[firmware.ArtefactsKind].Texts {
-		var a firmware.Artefact
+		var a manifest.Artefact
 		if json.Unmarshal([]byte(text), &a) == nil {
 			out[a.SHA256] = blob.Ref{SHA256: a.SHA256, Size: a.Size, Bucket: a.Bucket}
 		}
@@ -99,7 +101,7 @@ func firmwareOf(st *meta.State) map[string]blob.Ref {
 func (s *Service) ReadFirmware(ctx context.Context, sum string, w io.Writer) error {
 	ref, ok := firmwareOf(s.Meta.State())[sum]
 	if !ok {
-		return fmt.Errorf("no firmware with SHA-256 %s: %w", sum, api.ErrNotFound)
+		return fmt.Errorf("no firmware with SHA-256 %s: %w", sum, v1.ErrNotFound)
 	}
 	r := s.Firmware.Open(ctx, ref)
 	defer r.Close()
@@ -139,7 +141,7 @@ func (s *Service) askLeader(ctx context.Context, q transfer.LogRequest) (_ trans
 	case st.ClusterID != q.Cluster:
 		return transfer.Log{}, "", conflict("this node does not belong to cluster %s, on which the backup started", q.Cluster)
 	case int(q.Shard) >= len(st.Table):
-		return transfer.Log{}, "", fmt.Errorf("there is no shard %d: %w", q.Shard, api.ErrInvalid)
+		return transfer.Log{}, "", fmt.Errorf("there is no shard %d: %w", q.Shard, v1.ErrInvalid)
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
@@ -247,7 +249,7 @@ func (s *Service) ReadSnapshot(ctx context.Context, of transfer.Source, w io.Wri
 }
 
 // ReadFiles implements api.Backups.
-func (s *Service) ReadFiles(ctx context.Context, of transfer.Source, r parquet.Range, w io.Writer) error {
+func (s *Service) ReadFiles(ctx context.Context, of transfer.Source, r store.Range, w io.Writer) error {
 	return s.read(ctx, order{Do: readFiles, Source: of, Range: r}, w)
 }
 
@@ -292,7 +294,7 @@ func (s *Service) sendFiles(o *order, w *transfer.Writer) error {
 		return errors.New("its rows are in a database")
 	}
 	ctx := context.Background()
-	return s.Files.Export(ctx, o.Shard, o.Range, func(seg parquet.Segment, body io.Reader) error {
+	return s.Files.Export(ctx, o.Shard, o.Range, func(seg store.Segment, body io.Reader) error {
 		// A whole file is passed on as it is on the disk, so one that has rotted would replace a good copy.
 		if whole := slices.Contains(s.Files.Segments(o.Shard), seg); whole && body != nil {
 			if err := s.Files.Verify(ctx, seg); errors.Is(err, parquet.ErrCorrupt) {

@@ -15,10 +15,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/transfer"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
@@ -93,7 +95,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 func (s *Service) possible(st *meta.State, q *transfer.Restore) (spec meta.InitSpec, err error) {
 	switch {
 	case q.Backup == "" || q.Of.Origin == "":
-		return spec, fmt.Errorf("the request specifies no backup: use sluice backup restore: %w", api.ErrInvalid)
+		return spec, fmt.Errorf("the request specifies no backup: use sluice backup restore: %w", v1.ErrInvalid)
 	case q.Of.Feature > meta.FeatureLevel:
 		return spec, conflict("the backup was created by version %s, which is newer than these nodes (%s): upgrade them", q.Of.Version, s.Version)
 	case q.Of.Database && s.Database == nil:
@@ -118,7 +120,7 @@ func (s *Service) possible(st *meta.State, q *transfer.Restore) (spec meta.InitS
 		return spec, err
 	}
 	if err := spec.Validate(); err != nil {
-		return spec, fmt.Errorf("%w: %w", err, api.ErrInvalid)
+		return spec, fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 	}
 	return spec, nil
 }
@@ -171,7 +173,7 @@ const (
 func (s *Service) awaitStaged(ctx context.Context, backup string) ([]transfer.Staged, error) {
 	for end := time.Now().Add(joinMax); ; time.Sleep(joinPause) {
 		out, err := s.staged(ctx, backup)
-		if err == nil || errors.Is(err, api.ErrConflict) || ctx.Err() != nil || time.Now().After(end) {
+		if err == nil || errors.Is(err, v1.ErrConflict) || ctx.Err() != nil || time.Now().After(end) {
 			return out, err
 		}
 	}
@@ -225,7 +227,7 @@ func (s *Service) write(ctx context.Context, do string, to transfer.Target, body
 		return unavailable(fmt.Errorf("node %s: %w", nameOf(s.Self), err))
 	}
 	if int(to.Shard) >= len(st.Table) {
-		return fmt.Errorf("there is no shard %d: %w", to.Shard, api.ErrInvalid)
+		return fmt.Errorf("there is no shard %d: %w", to.Shard, v1.ErrInvalid)
 	}
 	peers, err := replicasOf(st, to.Shard)
 	if err != nil {
@@ -238,7 +240,7 @@ func (s *Service) write(ctx context.Context, do string, to transfer.Target, body
 		var head bytes.Buffer
 		var seed transfer.Seed
 		if err := transfer.NewReader(io.TeeReader(body, &head)).First(&seed); err != nil {
-			return fmt.Errorf("%w: %w", err, api.ErrInvalid)
+			return fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 		}
 		if err := postgres.BeginAt(ctx, *s.Database, st.ClusterID, to.Shard, seed.Stored); err != nil {
 			return unavailable(fmt.Errorf("record the starting position of shard %d in the database: %w", to.Shard, err))
@@ -253,7 +255,7 @@ func (s *Service) WriteFirmware(ctx context.Context, backup, sum string, size in
 	if _, err := s.restoring(backup); err != nil {
 		return unavailable(fmt.Errorf("node %s: %w", nameOf(s.Self), err))
 	}
-	if err := (firmware.Manifest{Model: "any", Version: "any", SHA256: sum, Size: size}).Check(); err != nil {
+	if err := (manifest.Manifest{Model: "any", Version: "any", SHA256: sum, Size: size}).Check(); err != nil {
 		return err
 	}
 	_, err := s.Firmware.Put(ctx, blob.Ref{SHA256: sum, Size: size}, body)
@@ -334,7 +336,7 @@ func (s *Service) adapt(q *transfer.Finish) (notes []string, err error) {
 	}
 	artefacts := q.Settings[firmware.ArtefactsKind]
 	for name, text := range artefacts {
-		var a firmware.Artefact
+		var a manifest.Artefact
 		if json.Unmarshal([]byte(text), &a) == nil && a.Bucket != s.firmwareInBucket() {
 			a.Bucket = s.firmwareInBucket()
 			b, err := json.Marshal(a)

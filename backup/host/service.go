@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -78,14 +79,14 @@ func New(logger *slog.Logger, deps Deps) *Service {
 
 // unavailable makes an error one that may pass, unless it says itself what it is.
 func unavailable(err error) error {
-	if err == nil || errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) || errors.Is(err, context.Canceled) {
+	if err == nil || errors.Is(err, v1.ErrConflict) || errors.Is(err, v1.ErrInvalid) || errors.Is(err, context.Canceled) {
 		return err
 	}
 	return &api.UnavailableError{Err: err}
 }
 
 func conflict(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", fmt.Errorf(format, args...), api.ErrConflict)
+	return fmt.Errorf("%w: %w", fmt.Errorf(format, args...), v1.ErrConflict)
 }
 
 // nameOf is the id of a peer's node.

@@ -14,8 +14,8 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/shard"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/bucket"
-	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -138,7 +138,7 @@ func (s *Service) beginStaging(o *order) error {
 
 func (s *Service) stageFiles(id telemetry.ShardID, in *transfer.Reader) error {
 	for {
-		var seg parquet.Segment
+		var seg store.Segment
 		switch {
 		case !in.Next(&seg):
 			return in.Err()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 )
 
 const streamKind = mux.KindApplication + 12
@@ -31,8 +31,8 @@ const (
 type order struct {
 	Do string `json:"do"`
 	transfer.Source
-	Range  parquet.Range `json:"range,omitzero"`
-	Backup string        `json:"backup,omitempty"`
+	Range  store.Range `json:"range,omitzero"`
+	Backup string      `json:"backup,omitempty"`
 }
 
 // open gives a node, which may be this one, an order. The end of ctx closes the stream.

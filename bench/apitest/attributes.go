@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -16,12 +17,12 @@ type putAnswer struct {
 }
 
 // Attributes fulfils api.Attributes.
-func (c *Cluster) Attributes(_ context.Context, device string) (api.DeviceAttributes, error) {
+func (c *Cluster) Attributes(_ context.Context, device string) (v1.DeviceAttributes, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a, ok := c.attributes[device]
 	if !ok {
-		return a, fmt.Errorf("device %q: %w", device, api.ErrNotFound)
+		return a, fmt.Errorf("device %q: %w", device, v1.ErrNotFound)
 	}
 	return a, nil
 }
@@ -50,14 +51,14 @@ func (c *Cluster) put(put *api.AttributesPut) (uint64, bool, error) {
 		list = append(list, telemetry.Attribute{Key: k, Value: v})
 	}
 	if err := telemetry.CheckAttributes(list); err != nil {
-		return 0, false, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+		return 0, false, fmt.Errorf("%w: %w", v1.ErrInvalid, err)
 	}
 	now, known := c.attributes[put.Device]
 	holds := func(t *api.EntityTags) bool { return known && (t.Any || slices.Contains(t.Revisions, now.Revision)) }
 	if put.Match.Given && !holds(&put.Match) || put.NoneMatch.Given && holds(&put.NoneMatch) {
-		return 0, false, fmt.Errorf("device %q has revision %d: %w", put.Device, now.Revision, api.ErrPrecondition)
+		return 0, false, fmt.Errorf("device %q has revision %d: %w", put.Device, now.Revision, v1.ErrPrecondition)
 	}
 	c.next++
-	c.attributes[put.Device] = api.DeviceAttributes{Revision: uint64(c.next), Attributes: put.Attributes}
+	c.attributes[put.Device] = v1.DeviceAttributes{Revision: uint64(c.next), Attributes: put.Attributes}
 	return uint64(c.next), !known, nil
 }

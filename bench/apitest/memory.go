@@ -36,14 +36,14 @@ type Cluster struct {
 	mu          sync.Mutex
 	hooks       Hooks
 	points      map[string][]store.Point // by device, sorted by Compare, unique
-	quarantine  map[string]api.Quarantined
+	quarantine  map[string]v1.Quarantined
 	anomalies   map[string]telemetry.Anomaly
-	counts      api.LedgerCounts
+	counts      v1.LedgerCounts
 	initiated   bool
-	attributes  map[string]api.DeviceAttributes
+	attributes  map[string]v1.DeviceAttributes
 	maintenance map[string]int64
 	target      float64
-	ranges      map[string]api.SensorRange
+	ranges      map[string]v1.SensorRange
 	puts        map[[16]byte]putAnswer
 	next        int
 }
@@ -55,8 +55,8 @@ func New() (*Cluster, error) {
 		return nil, err
 	}
 	return &Cluster{
-		Hub: hub, points: map[string][]store.Point{}, quarantine: map[string]api.Quarantined{},
-		anomalies: map[string]telemetry.Anomaly{}, attributes: map[string]api.DeviceAttributes{}, puts: map[[16]byte]putAnswer{}, maintenance: map[string]int64{}, target: 1, ranges: map[string]api.SensorRange{},
+		Hub: hub, points: map[string][]store.Point{}, quarantine: map[string]v1.Quarantined{},
+		anomalies: map[string]telemetry.Anomaly{}, attributes: map[string]v1.DeviceAttributes{}, puts: map[[16]byte]putAnswer{}, maintenance: map[string]int64{}, target: 1, ranges: map[string]v1.SensorRange{},
 	}, nil
 }
 
@@ -96,7 +96,7 @@ func (c *Cluster) Insert(device string, points ...store.Point) (added int) {
 }
 
 // AddAnomaly keeps an anomaly and tells the streams.
-func (c *Cluster) AddAnomaly(kind api.EventKind, a telemetry.Anomaly) {
+func (c *Cluster) AddAnomaly(kind v1.EventKind, a telemetry.Anomaly) {
 	c.mu.Lock()
 	c.anomalies[a.ID] = a
 	c.mu.Unlock()
@@ -137,10 +137,10 @@ func (c *Cluster) apply(payload []byte, received int64) (r telemetry.Result) {
 	} else if !telemetry.ValidDeviceID(m.Device) {
 		reason = "no device_id"
 	}
-	at := api.Time(received)
+	at := v1.Time(received)
 	if reason == "" && m.Time != "" {
 		var err error
-		if at, err = api.ParseTime(m.Time); err != nil {
+		if at, err = v1.ParseTime(m.Time); err != nil {
 			reason = err.Error()
 		}
 	}
@@ -149,7 +149,7 @@ func (c *Cluster) apply(payload []byte, received int64) (r telemetry.Result) {
 		defer c.mu.Unlock()
 		c.next++
 		id := strconv.Itoa(c.next)
-		c.quarantine[id] = api.Quarantined{ID: id, Received: api.Time(received), Reason: reason, Payload: slices.Clone(payload)}
+		c.quarantine[id] = v1.Quarantined{ID: id, Received: v1.Time(received), Reason: reason, Payload: slices.Clone(payload)}
 		c.counts.Received++
 		c.counts.Quarantined++
 		return telemetry.Result{Quarantined: 1, Reason: reason}
@@ -202,28 +202,28 @@ func (c *Cluster) store(device string, points []store.Point) telemetry.Result {
 func (c *Cluster) ClusterID() string { return "c1" }
 
 // Status describes one node and one shard.
-func (c *Cluster) Status(context.Context) (api.Status, error) {
+func (c *Cluster) Status(context.Context) (v1.Status, error) {
 	if h := c.hook().Status; h != nil {
-		return api.Status{}, h()
+		return v1.Status{}, h()
 	}
-	return api.Status{
+	return v1.Status{
 		ClusterID: "c1", Node: "n0", Version: "test", Store: "memory", ZoneSafe: false,
-		Nodes: []api.Node{{ID: "n0", Zone: "a", State: api.NodeAlive, MQTT: "127.0.0.1:1883", HTTP: "127.0.0.1:8080"}},
-		Shards: []api.Shard{{
-			ID: 0, Leader: "n0", Replicas: []api.Replica{{Node: "n0", Zone: "a", Role: api.RoleLeader}},
+		Nodes: []v1.Node{{ID: "n0", Zone: "a", State: v1.NodeAlive, MQTT: "127.0.0.1:1883", HTTP: "127.0.0.1:8080"}},
+		Shards: []v1.Shard{{
+			ID: 0, Leader: "n0", Replicas: []v1.Replica{{Node: "n0", Zone: "a", Role: v1.RoleLeader}},
 			Committed: 12, Applied: 11, Flushed: 10, BacklogBytes: 99,
 		}},
 	}, nil
 }
 
 // Ledger adds up.
-func (c *Cluster) Ledger(context.Context) (api.Ledger, error) {
+func (c *Cluster) Ledger(context.Context) (v1.Ledger, error) {
 	if h := c.hook().Ledger; h != nil {
-		return api.Ledger{}, h()
+		return v1.Ledger{}, h()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return api.Ledger{Totals: c.counts, Shards: []api.ShardLedger{{ID: 0, LedgerCounts: c.counts}}}, nil
+	return v1.Ledger{Totals: c.counts, Shards: []v1.ShardLedger{{ID: 0, LedgerCounts: c.counts}}}, nil
 }
 
 // Ready is what the hook says.
@@ -235,14 +235,14 @@ func (c *Cluster) Ready(context.Context) error {
 }
 
 // Init succeeds once.
-func (c *Cluster) Init(_ context.Context, req api.InitRequest) error {
+func (c *Cluster) Init(_ context.Context, req v1.InitRequest) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if req.Shards == 0 {
-		return fmt.Errorf("shards is 0: %w", api.ErrInvalid)
+		return fmt.Errorf("shards is 0: %w", v1.ErrInvalid)
 	}
 	if c.initiated {
-		return fmt.Errorf("initialise cluster c1 again: %w", api.ErrConflict)
+		return fmt.Errorf("initialise cluster c1 again: %w", v1.ErrConflict)
 	}
 	c.initiated = true
 	return nil
@@ -251,7 +251,7 @@ func (c *Cluster) Init(_ context.Context, req api.InitRequest) error {
 // SetReplicas takes 1 to 7.
 func (c *Cluster) SetReplicas(_ context.Context, replicas int) error {
 	if replicas < 1 || replicas > 7 {
-		return fmt.Errorf("%d replicas: %w", replicas, api.ErrInvalid)
+		return fmt.Errorf("%d replicas: %w", replicas, v1.ErrInvalid)
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func (c *Cluster) SetReplicas(_ context.Context, replicas int) error {
 // Drain knows n0 only.
 func (c *Cluster) Drain(_ context.Context, node telemetry.NodeID) error {
 	if node != "n0" {
-		return fmt.Errorf("node %q: %w", node, api.ErrNotFound)
+		return fmt.Errorf("node %q: %w", node, v1.ErrNotFound)
 	}
 	return nil
 }
@@ -272,9 +272,9 @@ func (c *Cluster) EndDrain(ctx context.Context, node telemetry.NodeID) error {
 // Evict knows n0 only, which is alive.
 func (c *Cluster) Evict(_ context.Context, node telemetry.NodeID) error {
 	if node != "n0" {
-		return fmt.Errorf("node %q: %w", node, api.ErrNotFound)
+		return fmt.Errorf("node %q: %w", node, v1.ErrNotFound)
 	}
-	return fmt.Errorf("node n0 is alive: %w", api.ErrConflict)
+	return fmt.Errorf("node n0 is alive: %w", v1.ErrConflict)
 }
 
 // Readings fulfils api.Reader.
@@ -286,7 +286,7 @@ func (c *Cluster) Readings(ctx context.Context, q store.Query) ([]store.Point, e
 	defer c.mu.Unlock()
 	all, ok := c.points[q.Device]
 	if !ok {
-		return nil, fmt.Errorf("device %q: %w", q.Device, api.ErrNotFound)
+		return nil, fmt.Errorf("device %q: %w", q.Device, v1.ErrNotFound)
 	}
 	var found []store.Point
 	if all = slices.Clone(all); q.Desc {
@@ -319,14 +319,14 @@ func (c *Cluster) Await(_ context.Context, _ string, writes []telemetry.Write) e
 	defer c.mu.Unlock()
 	for _, w := range writes {
 		if w.Shard != 0 || w.Index > c.counts.Received {
-			return fmt.Errorf("entry %d of shard %d: %w", w.Index, w.Shard, api.ErrConflict)
+			return fmt.Errorf("entry %d of shard %d: %w", w.Index, w.Shard, v1.ErrConflict)
 		}
 	}
 	return nil
 }
 
 // Devices fulfils api.Reader.
-func (c *Cluster) Devices(_ context.Context, q api.DeviceQuery) ([]api.Device, error) {
+func (c *Cluster) Devices(_ context.Context, q api.DeviceQuery) ([]v1.Device, error) {
 	var where *filter.Expression
 	if q.Where != "" {
 		var err error
@@ -346,7 +346,7 @@ func (c *Cluster) Devices(_ context.Context, q api.DeviceQuery) ([]api.Device, e
 		ids = slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(q.IDs, id) })
 	}
 	i := sort.Search(len(ids), func(i int) bool { return ids[i] > q.After })
-	var found []api.Device
+	var found []v1.Device
 	for _, id := range ids[i:] {
 		d := c.describe(id)
 		if q.Latest {
@@ -360,26 +360,26 @@ func (c *Cluster) Devices(_ context.Context, q api.DeviceQuery) ([]api.Device, e
 }
 
 // subject is a device as expressions see it.
-type subject struct{ d *api.Device }
+type subject struct{ d *v1.Device }
 
 func (s subject) ID() string                          { return s.d.ID }
 func (s subject) Seen() (first, last int64)           { return int64(s.d.FirstSeen), int64(s.d.LastSeen) }
 func (s subject) Attribute(key string) (string, bool) { v, ok := s.d.Attributes[key]; return v, ok }
 func (s subject) Worst() (float64, bool)              { return 0, false }
 
-func (c *Cluster) describe(id string) api.Device {
-	d := api.Device{ID: id, Attributes: map[string]string{"model": "m1"}}
+func (c *Cluster) describe(id string) v1.Device {
+	d := v1.Device{ID: id, Attributes: map[string]string{"model": "m1"}}
 	for _, p := range c.points[id] {
-		if d.FirstSeen == 0 || api.Time(p.Received) < d.FirstSeen {
-			d.FirstSeen = api.Time(p.Received)
+		if d.FirstSeen == 0 || v1.Time(p.Received) < d.FirstSeen {
+			d.FirstSeen = v1.Time(p.Received)
 		}
-		d.LastSeen = max(d.LastSeen, api.Time(p.Received))
+		d.LastSeen = max(d.LastSeen, v1.Time(p.Received))
 	}
 	return d
 }
 
-func (c *Cluster) latest(id string) (numbers, states []api.Reading) {
-	latest := map[string]api.Reading{}
+func (c *Cluster) latest(id string) (numbers, states []v1.Reading) {
+	latest := map[string]v1.Reading{}
 	for _, p := range c.points[id] { // ascending, so that the last one wins
 		if r := api.ReadingOf(&p); r.Status == telemetry.StatusGood {
 			latest[r.Sensor] = r
@@ -396,11 +396,11 @@ func (c *Cluster) latest(id string) (numbers, states []api.Reading) {
 }
 
 // Device fulfils api.Reader.
-func (c *Cluster) Device(_ context.Context, id string) (api.Device, error) {
+func (c *Cluster) Device(_ context.Context, id string) (v1.Device, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.points[id]; !ok {
-		return api.Device{}, fmt.Errorf("device %q: %w", id, api.ErrNotFound)
+		return v1.Device{}, fmt.Errorf("device %q: %w", id, v1.ErrNotFound)
 	}
 	d := c.describe(id)
 	d.Latest, d.States = c.latest(id)
@@ -422,10 +422,10 @@ func (c *Cluster) Anomalies(_ context.Context, q api.AnomalyQuery) ([]telemetry.
 }
 
 // Quarantined fulfils api.Quarantine.
-func (c *Cluster) Quarantined(_ context.Context, q api.QuarantineQuery) ([]api.Quarantined, error) {
+func (c *Cluster) Quarantined(_ context.Context, q api.QuarantineQuery) ([]v1.Quarantined, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return newest(c.quarantine, q.Limit, q.Matches, func(m *api.Quarantined) api.Position {
+	return newest(c.quarantine, q.Limit, q.Matches, func(m *v1.Quarantined) api.Position {
 		return api.Position{Time: int64(m.Received), ID: m.ID}
 	}), nil
 }
@@ -450,7 +450,7 @@ func (c *Cluster) ReplayQuarantine(_ context.Context, id string, payload []byte)
 	m, ok := c.quarantine[id]
 	c.mu.Unlock()
 	if !ok {
-		return telemetry.Result{}, fmt.Errorf("quarantined message %q: %w", id, api.ErrNotFound)
+		return telemetry.Result{}, fmt.Errorf("quarantined message %q: %w", id, v1.ErrNotFound)
 	}
 	if payload == nil {
 		payload = m.Payload
@@ -470,7 +470,7 @@ func (c *Cluster) DropQuarantine(_ context.Context, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.quarantine[id]; !ok {
-		return fmt.Errorf("quarantined message %q: %w", id, api.ErrNotFound)
+		return fmt.Errorf("quarantined message %q: %w", id, v1.ErrNotFound)
 	}
 	delete(c.quarantine, id)
 	return nil

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -41,7 +41,7 @@ func (c *Cluster) DeleteReadings(_ context.Context, d telemetry.RangeDeletion) e
 	defer c.mu.Unlock()
 	points, ok := c.points[d.Device]
 	if !ok {
-		return fmt.Errorf("device %q: %w", d.Device, api.ErrNotFound)
+		return fmt.Errorf("device %q: %w", d.Device, v1.ErrNotFound)
 	}
 	d.Received = math.MaxInt64
 	c.points[d.Device] = slices.DeleteFunc(points, func(p store.Point) bool { return d.Covers(p.Sensor, p.Time, p.Received) })

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
@@ -36,7 +37,7 @@ func (s shards) WithShards(_ context.Context, query func(uint32) error) error {
 
 func (s shards) readings(ctx context.Context, q store.Query) ([]store.Point, error) {
 	points, err := s.reader.Readings(ctx, q)
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return nil, nil
 	}
 	return points, err
@@ -46,8 +47,8 @@ func (s shards) open(ctx context.Context, id telemetry.ShardID) *shard {
 	return &shard{
 		Source:  s.readings,
 		id:      id,
-		devices: map[string]api.Device{},
-		list:    func(q api.DeviceQuery) ([]api.Device, error) { return s.reader.Devices(ctx, q) },
+		devices: map[string]v1.Device{},
+		list:    func(q api.DeviceQuery) ([]v1.Device, error) { return s.reader.Devices(ctx, q) },
 	}
 }
 
@@ -92,8 +93,8 @@ func (streamEnd) Cancel(uint64) {}
 type shard struct {
 	devicescan.Source
 	id      telemetry.ShardID
-	list    func(api.DeviceQuery) ([]api.Device, error)
-	devices map[string]api.Device // those that Select has returned
+	list    func(api.DeviceQuery) ([]v1.Device, error)
+	devices map[string]v1.Device // those that Select has returned
 }
 
 func (s *shard) Select(ids []string, where string, now int64) (selected []string, err error) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Maintain fulfils api.Watch.
@@ -15,7 +15,7 @@ func (c *Cluster) Maintain(_ context.Context, device string, until int64) error 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.points[device]; !ok {
-		return fmt.Errorf("device %q: %w", device, api.ErrNotFound)
+		return fmt.Errorf("device %q: %w", device, v1.ErrNotFound)
 	}
 	c.maintenance[device] = until
 	return nil
@@ -34,7 +34,7 @@ func (c *Cluster) Normal(_ context.Context, id string) error {
 	defer c.mu.Unlock()
 	a, ok := c.anomalies[id]
 	if !ok {
-		return fmt.Errorf("anomaly %q: %w", id, api.ErrNotFound)
+		return fmt.Errorf("anomaly %q: %w", id, v1.ErrNotFound)
 	}
 	a.Normal = true
 	if a.Closed == 0 {
@@ -47,7 +47,7 @@ func (c *Cluster) Normal(_ context.Context, id string) error {
 // Target fulfils api.Watch.
 func (c *Cluster) Target(_ context.Context, perMonth float64) error {
 	if !(perMonth > 0) {
-		return fmt.Errorf("%v alarms: %w", perMonth, api.ErrInvalid)
+		return fmt.Errorf("%v alarms: %w", perMonth, v1.ErrInvalid)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,9 +56,9 @@ func (c *Cluster) Target(_ context.Context, perMonth float64) error {
 }
 
 // Range fulfils api.Watch.
-func (c *Cluster) Range(_ context.Context, r api.SensorRange, clear bool) error {
+func (c *Cluster) Range(_ context.Context, r v1.SensorRange, clear bool) error {
 	if !clear && !(r.Min < r.Max) {
-		return fmt.Errorf("range %v to %v: %w", r.Min, r.Max, api.ErrInvalid)
+		return fmt.Errorf("range %v to %v: %w", r.Min, r.Max, v1.ErrInvalid)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,10 +71,10 @@ func (c *Cluster) Range(_ context.Context, r api.SensorRange, clear bool) error 
 }
 
 // Settings fulfils api.Watch.
-func (c *Cluster) Settings(context.Context) (api.WatchSettings, error) {
+func (c *Cluster) Settings(context.Context) (v1.WatchSettings, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := api.WatchSettings{AlarmsPerDeviceMonth: api.Float(c.target), Ranges: []api.SensorRange{}}
+	out := v1.WatchSettings{AlarmsPerDeviceMonth: v1.Float(c.target), Ranges: []v1.SensorRange{}}
 	for _, name := range slices.Sorted(maps.Keys(c.ranges)) {
 		out.Ranges = append(out.Ranges, c.ranges[name])
 	}

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -178,7 +178,7 @@ func TestClusterGoesOnWithoutANodeThatComesBackByItsCommand(t *testing.T) {
 	}
 	testenv.Eventually(t, "the others call it dead", func() bool {
 		st, err := ask(t, c.Nodes()[0]).Status(t.Context())
-		return err == nil && slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return string(n.ID) == victim.ID && n.State == api.NodeDead })
+		return err == nil && slices.ContainsFunc(st.Nodes, func(n v1.Node) bool { return string(n.ID) == victim.ID && n.State == v1.NodeDead })
 	})
 
 	// Started by hand, out of dev.json.

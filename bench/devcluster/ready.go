@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -75,17 +75,17 @@ func (c *Cluster) create(ctx context.Context) error {
 		return err
 	}
 	defer cl.Close()
-	_, err = cl.Init(ctx, api.InitRequest{Shards: c.opt.Shards, Replicas: c.opt.Replicas})
-	if err != nil && !errors.Is(err, api.ErrConflict) { // a conflict: it exists, a node has just told it
+	_, err = cl.Init(ctx, v1.InitRequest{Shards: c.opt.Shards, Replicas: c.opt.Replicas})
+	if err != nil && !errors.Is(err, v1.ErrConflict) { // a conflict: it exists, a node has just told it
 		return fmt.Errorf("initialise cluster: %w", err)
 	}
 	return nil
 }
 
-func (c *Cluster) allAlive(nodes []api.Node) bool {
+func (c *Cluster) allAlive(nodes []v1.Node) bool {
 	alive := 0
 	for _, n := range nodes {
-		if n.State == api.NodeAlive {
+		if n.State == v1.NodeAlive {
 			alive++
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/token"
 )
 
@@ -19,7 +19,7 @@ func TestClusterIsCreatedWithATokenThatAppearsDuringTheStatusRequest(t *testing.
 	routes := http.NewServeMux()
 	routes.HandleFunc("GET /api/v1/status", func(w http.ResponseWriter, _ *http.Request) {
 		written := os.WriteFile(filepath.Join(data, token.OwnFile), []byte("own"), 0o600)
-		answered := json.NewEncoder(w).Encode(api.Status{Nodes: []api.Node{{State: api.NodeAlive}}})
+		answered := json.NewEncoder(w).Encode(v1.Status{Nodes: []v1.Node{{State: v1.NodeAlive}}})
 		if err := errors.Join(written, answered); err != nil {
 			t.Error(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -136,7 +136,7 @@ func (r *Run) datedRight(ctx context.Context, node int) error {
 	if err != nil {
 		return err
 	}
-	for _, at := range []api.Time{d.LastSeen, d.Latest[0].Time, d.Latest[len(d.Latest)-1].Time} {
+	for _, at := range []v1.Time{d.LastSeen, d.Latest[0].Time, d.Latest[len(d.Latest)-1].Time} {
 		if off := time.UnixMicro(int64(at)).Sub(now); off.Abs() > clockSlack {
 			return fmt.Errorf("a reading sent just now through %s is dated %v off: %+v", r.Cluster.Nodes()[node].ID, off.Round(time.Second), d)
 		}
@@ -156,7 +156,7 @@ func (r *Run) alarmed(ctx context.Context, node int, what string, want bool) err
 		if err != nil {
 			return err
 		}
-		var st api.Status
+		var st v1.Status
 		for end := time.Now().Add(alarmMax); ; retry.Wait(ctx, 100*time.Millisecond) {
 			st, err = cl.Status(ctx)
 			if err == nil && want == slices.ContainsFunc(st.Alarms, func(a string) bool { return strings.HasPrefix(a, about) && strings.Contains(a, what) }) {

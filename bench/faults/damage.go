@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/wal"
@@ -136,7 +136,7 @@ func (r *Run) incomplete(ctx context.Context) string {
 	for _, s := range st.Shards {
 		voters := 0
 		for _, p := range s.Replicas {
-			if p.Role != api.RoleNonvoter {
+			if p.Role != v1.RoleNonvoter {
 				voters++
 			}
 		}

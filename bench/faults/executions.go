@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -95,7 +95,7 @@ func killUnderCommands(ctx context.Context, r *Run) error {
 func insist(ctx context.Context, nodes []*client.Client, at int, ask func(context.Context, *client.Client) error) error {
 	for ; ; at++ {
 		err := ask(ctx, nodes[at%len(nodes)])
-		if answer := (*client.Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &answer) && !errors.Is(err, api.ErrUnavailable) {
+		if answer := (*client.Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &answer) && !errors.Is(err, v1.ErrUnavailable) {
 			return err
 		}
 		retry.Wait(ctx, executionPause)
@@ -108,7 +108,7 @@ func (x *executor) send(ctx, more context.Context, nodes []*client.Client) error
 	for ; more.Err() == nil && x.sent < most; x.sent++ {
 		id := strconv.Itoa(x.sent)
 		send := func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.SendCommand(ctx, x.id, api.CommandRequest{ID: id, CommandContent: api.CommandContent{Text: id}})
+			_, err := cl.SendCommand(ctx, x.id, v1.CommandRequest{ID: id, CommandContent: v1.CommandContent{Text: id}})
 			return err
 		}
 		if err := insist(ctx, nodes, x.sent, send); err != nil {
@@ -121,7 +121,7 @@ func (x *executor) send(ctx, more context.Context, nodes []*client.Client) error
 			})
 			if err == nil {
 				x.canceled[x.sent] = true
-			} else if !errors.Is(err, api.ErrConflict) {
+			} else if !errors.Is(err, v1.ErrConflict) {
 				return fmt.Errorf("%s: cancel command %s: %w", x.id, id, err)
 			}
 		}
@@ -173,7 +173,7 @@ func (x *executor) serve(ctx context.Context, l *link, unanswered []int) []int {
 
 // judge waits until no command of the device is open, and compares what was sent, what was done and what the cluster says.
 func (x *executor) judge(ctx context.Context, cl *client.Client) (again int, _ error) {
-	var list []api.Command
+	var list []v1.Command
 	for end := time.Now().Add(commandArrive); ; retry.Wait(ctx, 100*time.Millisecond) {
 		list = nil
 		for c, err := range cl.Commands(ctx, client.CommandsQuery{Device: x.id}) {
@@ -182,7 +182,7 @@ func (x *executor) judge(ctx context.Context, cl *client.Client) (again int, _ e
 			}
 			list = append(list, c)
 		}
-		if !slices.ContainsFunc(list, func(c api.Command) bool { return !c.Ended }) || time.Now().After(end) {
+		if !slices.ContainsFunc(list, func(c v1.Command) bool { return !c.Ended }) || time.Now().After(end) {
 			break
 		}
 	}

@@ -11,14 +11,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -170,7 +171,7 @@ func anyNode(ctx context.Context, nodes []*devcluster.Node, ask func(context.Con
 		err = ask(one, cl)
 		cancel()
 		cl.Close()
-		if err == nil || errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrNotFound) {
+		if err == nil || errors.Is(err, v1.ErrConflict) || errors.Is(err, v1.ErrInvalid) || errors.Is(err, v1.ErrNotFound) {
 			return err
 		}
 		retry.Wait(ctx, commandPause)
@@ -178,7 +179,7 @@ func anyNode(ctx context.Context, nodes []*devcluster.Node, ask func(context.Con
 	return errors.Join(err, ctx.Err())
 }
 
-func (r *Run) createJob(ctx context.Context, spec jobs.Spec) error {
+func (r *Run) createJob(ctx context.Context, spec jobspec.Spec) error {
 	spec.Document = []byte(`{"operation":"turn"}`)
 	return anyNode(ctx, r.nodes(), func(ctx context.Context, cl *client.Client) error {
 		_, err := cl.CreateJob(ctx, spec)
@@ -211,14 +212,14 @@ func killUnderJobs(ctx context.Context, r *Run) error {
 	for i := range stagedOf {
 		absent = append(absent, fmt.Sprintf("absent-%d", i))
 	}
-	staged := jobs.Spec{ID: "staged", Targets: targets.Set{IDs: absent}, Rate: jobs.Rate{PerMinute: stagedRate}, Stages: []jobs.Stage{{Devices: stagedHold}}}
+	staged := jobspec.Spec{ID: "staged", Targets: targets.Set{IDs: absent}, Rate: jobspec.Rate{PerMinute: stagedRate}, Stages: []jobspec.Stage{{Devices: stagedHold}}}
 	if err := r.createJob(ctx, staged); err != nil {
 		return err
 	}
 	killed, turns, made := make(chan error, 1), make(chan struct{}), 0
 	working.Go(func() { killed <- r.killRollouts(lives, turns) })
 	for ; len(killed) == 0; made++ {
-		if err := r.createJob(ctx, jobs.Spec{ID: jobID(made), Targets: targets.Set{IDs: ids}, Retries: jobs.Retries{Failed: 1}}); err != nil {
+		if err := r.createJob(ctx, jobspec.Spec{ID: jobID(made), Targets: targets.Set{IDs: ids}, Retries: jobspec.Retries{Failed: 1}}); err != nil {
 			return err
 		}
 		select {
@@ -251,7 +252,7 @@ func (r *Run) killRollouts(ctx context.Context, made <-chan struct{}) error {
 			return err
 		}
 		home := telemetry.ShardOf(catalog.Home, shardsOf(&st))
-		leader := st.Shards[slices.IndexFunc(st.Shards, func(s api.Shard) bool { return s.ID == home })].Leader
+		leader := st.Shards[slices.IndexFunc(st.Shards, func(s v1.Shard) bool { return s.ID == home })].Leader
 		node := slices.IndexFunc(r.Cluster.Nodes(), func(n *devcluster.Node) bool { return n.ID == string(leader) })
 		if err := r.killOne(ctx, max(0, node)); err != nil {
 			return err

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -68,7 +68,7 @@ func removeNode(ctx context.Context, r *Run) error {
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", leaver.ID, err)
 	}
-	empty := func(st *api.Status, holds map[string]int) bool { return holds[leaver.ID] == 0 }
+	empty := func(st *v1.Status, holds map[string]int) bool { return holds[leaver.ID] == 0 }
 	if err := r.placed(ctx, leaver.ID+" is empty", empty); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func replaceNode(ctx context.Context, r *Run) error {
 	if err := r.evict(ctx, old); err != nil {
 		return err
 	}
-	full := func(st *api.Status, holds map[string]int) bool { return holds[n.ID] == shardsCount }
+	full := func(st *v1.Status, holds map[string]int) bool { return holds[n.ID] == shardsCount }
 	if err := r.placed(ctx, n.ID+" has the replicas of "+old.ID, full); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (r *Run) join(ctx context.Context, zone string) (*devcluster.Node, error) {
 		return nil, err
 	}
 	share := replicasCount / len(r.nodes())
-	return n, r.placed(ctx, n.ID+" has its share", func(st *api.Status, holds map[string]int) bool {
+	return n, r.placed(ctx, n.ID+" has its share", func(st *v1.Status, holds map[string]int) bool {
 		return holds[n.ID] >= share-1 && holds[n.ID] <= share+1 && st.ZoneSafe
 	})
 }
@@ -147,8 +147,8 @@ func (r *Run) evict(ctx context.Context, n *devcluster.Node) error {
 	if err != nil {
 		return fmt.Errorf("evict %s: %w", n.ID, err)
 	}
-	return r.placed(ctx, n.ID+" is forgotten", func(st *api.Status, _ map[string]int) bool {
-		return !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return string(x.ID) == n.ID })
+	return r.placed(ctx, n.ID+" is forgotten", func(st *v1.Status, _ map[string]int) bool {
+		return !slices.ContainsFunc(st.Nodes, func(x v1.Node) bool { return string(x.ID) == n.ID })
 	})
 }
 
@@ -216,7 +216,7 @@ func (r *Run) accountFor(ctx context.Context, before map[string]bool, what strin
 }
 
 // placed waits until the table, all voters and all leaders are as they should be.
-func (r *Run) placed(ctx context.Context, what string, ok func(st *api.Status, holds map[string]int) bool) error {
+func (r *Run) placed(ctx context.Context, what string, ok func(st *v1.Status, holds map[string]int) bool) error {
 	last := ""
 	for end := time.Now().Add(placedMax); time.Now().Before(end) && ctx.Err() == nil; retry.Wait(ctx, 250*time.Millisecond) {
 		st, err := r.status(ctx)
@@ -229,7 +229,7 @@ func (r *Run) placed(ctx context.Context, what string, ok func(st *api.Status, h
 			for _, p := range sh.Replicas {
 				holds[string(p.Node)]++
 			}
-			if sh.Leader == "" || slices.ContainsFunc(sh.Replicas, func(p api.Replica) bool { return p.Role == api.RoleNonvoter }) {
+			if sh.Leader == "" || slices.ContainsFunc(sh.Replicas, func(p v1.Replica) bool { return p.Role == v1.RoleNonvoter }) {
 				waiting++
 			}
 		}

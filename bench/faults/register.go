@@ -10,8 +10,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -125,7 +125,7 @@ func swapAttributes(ctx context.Context, cl *client.Client, op *Operation, etag 
 	device := fmt.Sprintf("register-%d", op.Register)
 	if op.Kind == OpRead {
 		values, tag, err := cl.Attributes(ctx, device)
-		if err != nil && !errors.Is(err, api.ErrNotFound) {
+		if err != nil && !errors.Is(err, v1.ErrNotFound) {
 			op.Unknown = true
 			return ""
 		}
@@ -143,7 +143,7 @@ func swapAttributes(ctx context.Context, cl *client.Client, op *Operation, etag 
 	switch {
 	case err == nil:
 		op.Done = true
-	case !errors.Is(err, api.ErrPrecondition):
+	case !errors.Is(err, v1.ErrPrecondition):
 		op.Unknown = true
 	}
 	return ""

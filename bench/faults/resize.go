@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -98,7 +98,7 @@ func (r *Run) resizeAndKill(ctx context.Context, to int, phase meta.Phase, all b
 func beginResize(ctx context.Context, nodes []*devcluster.Node, to int) (err error) {
 	for ; ctx.Err() == nil; retry.Wait(ctx, scrapeEvery) {
 		err = anyNode(ctx, nodes, func(ctx context.Context, cl *client.Client) error { return cl.Resize(ctx, to) })
-		if !errors.Is(err, api.ErrConflict) {
+		if !errors.Is(err, v1.ErrConflict) {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func beginResize(ctx context.Context, nodes []*devcluster.Node, to int) (err err
 }
 
 // followResize waits until the change is in a phase, or has ended.
-func followResize(ctx context.Context, nodes []*devcluster.Node, phase meta.Phase) (s api.Sharding, err error) {
+func followResize(ctx context.Context, nodes []*devcluster.Node, phase meta.Phase) (s v1.Sharding, err error) {
 	err = anyNode(ctx, nodes, func(ctx context.Context, cl *client.Client) (err error) {
 		for ; ; retry.Wait(ctx, phaseLook) {
 			if s, err = cl.Sharding(ctx, 0); err != nil || s.Resize == nil || s.Resize.Phase == string(phase) {
@@ -145,7 +145,7 @@ func duringResizes(strike func(context.Context, *Run) error) func(context.Contex
 }
 
 // shardsOf is how many shards devices are spread over.
-func shardsOf(st *api.Status) (n uint32) {
+func shardsOf(st *v1.Status) (n uint32) {
 	for i := range st.Shards {
 		if !st.Shards[i].WithoutDevices {
 			n++

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/otafleet"
 	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
@@ -42,10 +42,10 @@ func killDuringRollouts(ctx context.Context, r *Run) error {
 		return err
 	}
 	defer x.fleet.Stop()
-	if err := x.play(ctx, "2", rollout.Completed, 3); err != nil {
+	if err := x.play(ctx, "2", rolloutspec.Completed, 3); err != nil {
 		return err
 	}
-	if err := x.play(ctx, "3", rollout.RolledBack, 1); err != nil {
+	if err := x.play(ctx, "3", rolloutspec.RolledBack, 1); err != nil {
 		return err
 	}
 	got, wrong := x.fleet.Installed()
@@ -63,7 +63,7 @@ func (x *rollouts) once(ctx context.Context, do func(context.Context, *client.Cl
 		attempts++
 		return do(ctx, cl)
 	})
-	if attempts > 1 && errors.Is(err, api.ErrConflict) {
+	if attempts > 1 && errors.Is(err, v1.ErrConflict) {
 		return nil
 	}
 	return err
@@ -106,14 +106,14 @@ func (x *rollouts) prepare(ctx context.Context) error {
 func (x *rollouts) play(ctx context.Context, version, want string, stages int) error {
 	ctx, cancel := context.WithTimeout(ctx, rolloutWithin)
 	defer cancel()
-	now := rollout.Rollout{}
-	now.Plan = rollout.Plan{ID: "to-" + version, Model: "ota", Version: version, Stages: []string{fmt.Sprint(rolloutCanary), "50%"}, WatchSeconds: 4, SilenceSeconds: 20}
+	now := rolloutspec.Rollout{}
+	now.Plan = rolloutspec.Plan{ID: "to-" + version, Model: "ota", Version: version, Stages: []string{fmt.Sprint(rolloutCanary), "50%"}, WatchSeconds: 4, SilenceSeconds: 20}
 	err := x.once(ctx, func(ctx context.Context, cl *client.Client) error {
-		_, err := cl.StartRollout(ctx, rollout.Request{Plan: now.Plan})
+		_, err := cl.StartRollout(ctx, rolloutspec.Request{Plan: now.Plan})
 		return err
 	})
 	for struck := 0; err == nil && now.State != want; {
-		if ctx.Err() != nil || slices.Contains([]string{rollout.Completed, rollout.RolledBack, rollout.Halted, rollout.Canceled}, now.State) {
+		if ctx.Err() != nil || slices.Contains([]string{rolloutspec.Completed, rolloutspec.RolledBack, rolloutspec.Halted, rolloutspec.Canceled}, now.State) {
 			return fmt.Errorf("rollout %s is %s at stage %d, not %s: %s %q", now.ID, now.State, now.Stage+1, want, now.Reason, now.Notes)
 		}
 		victim := slices.IndexFunc(x.Cluster.Nodes(), func(n *devcluster.Node) bool { return n.ID == now.Node })

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/faults/disk"
 	"github.com/sluice-iot/sluice/bench/faults/zones"
@@ -460,7 +460,7 @@ func (r *Run) ledBy(ctx context.Context, node int) (led, shards int, err error) 
 }
 
 // status asks the first node that answers.
-func (r *Run) status(ctx context.Context) (st api.Status, err error) {
+func (r *Run) status(ctx context.Context) (st v1.Status, err error) {
 	for _, n := range r.nodes() {
 		if !n.Running() {
 			continue

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/internal/mqtt"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -288,7 +288,7 @@ func swapShadow(ctx context.Context, cl *client.Client, op *Operation, tag strin
 		if err == nil {
 			err = json.Unmarshal(s.State, &state)
 		}
-		op.Unknown, op.Read = err != nil && !errors.Is(err, api.ErrNotFound), state.Desired[registerKey]
+		op.Unknown, op.Read = err != nil && !errors.Is(err, v1.ErrNotFound), state.Desired[registerKey]
 		return strconv.FormatUint(s.Version, 10)
 	}
 	var when *uint64
@@ -296,6 +296,6 @@ func swapShadow(ctx context.Context, cl *client.Client, op *Operation, tag strin
 		when = &version
 	}
 	_, err := cl.UpdateShadow(ctx, id, fmt.Appendf(nil, `{"state":{"desired":{%q:%q}}}`, registerKey, op.Write), when)
-	op.Done, op.Unknown = err == nil, err != nil && !errors.Is(err, api.ErrPrecondition)
+	op.Done, op.Unknown = err == nil, err != nil && !errors.Is(err, v1.ErrPrecondition)
 	return ""
 }

@@ -7,18 +7,18 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Audit compares what the cluster has at the end with what the fleet was told.
 type Audit struct {
-	Sent         int64            `json:"sent"` // messages, each once
-	Acknowledged int64            `json:"acknowledged"`
-	Resent       int64            `json:"sent_again"`
-	Ledger       api.LedgerCounts `json:"ledger"`
-	Stored       []int64          `json:"rows_in_files"` // of each node
-	Tables       *Tables          `json:"rows_in_database,omitempty"`
+	Sent         int64           `json:"sent"` // messages, each once
+	Acknowledged int64           `json:"acknowledged"`
+	Resent       int64           `json:"sent_again"`
+	Ledger       v1.LedgerCounts `json:"ledger"`
+	Stored       []int64         `json:"rows_in_files"` // of each node
+	Tables       *Tables         `json:"rows_in_database,omitempty"`
 
 	Devices int   `json:"sampled_devices"`
 	Rows    int64 `json:"rows_expected"` // of their acknowledged messages
@@ -41,7 +41,7 @@ func (r *run) audit(ctx context.Context) (*Audit, error) {
 	}
 	for _, device := range r.fleet.sample(r.cfg.Sample) {
 		id := deviceID(r.fleet.seed, device)
-		var rows []api.Reading
+		var rows []v1.Reading
 		err := r.ask(ctx, "read the rows of "+id, func() (err error) {
 			rows, err = r.rows(ctx, id)
 			return err
@@ -83,7 +83,7 @@ func (r *run) count(ctx context.Context, a *Audit) error {
 }
 
 // flushedRows is how many the ledger says that the store has.
-func flushedRows(l api.LedgerCounts) int64 {
+func flushedRows(l v1.LedgerCounts) int64 {
 	return int64(l.Flushed)*int64(len(sensors)) - int64(l.Repeats)
 }
 
@@ -96,9 +96,9 @@ func (r *run) ask(ctx context.Context, what string, question func() error) error
 	return nil
 }
 
-func (r *run) rows(ctx context.Context, id string) (rows []api.Reading, _ error) {
+func (r *run) rows(ctx context.Context, id string) (rows []v1.Reading, _ error) {
 	for row, err := range r.clients[0].Readings(ctx, client.ReadingsQuery{Device: id}) {
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			return nil, nil
 		}
 		if err != nil {
@@ -130,7 +130,7 @@ func (s shape) sample(n int) (devices []int) {
 }
 
 // compare counts how the rows of a device differ from its messages in the first acked publishes of its connection.
-func (a *Audit) compare(c *schedule, start int64, device int, acked int64, rows []api.Reading) {
+func (a *Audit) compare(c *schedule, start int64, device int, acked int64, rows []v1.Reading) {
 	type row struct {
 		time   int64
 		sensor string

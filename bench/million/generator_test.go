@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // uneven has a last gateway and a last batch that are not full.
@@ -23,9 +23,9 @@ var uneven = shape{seed: 7, devices: 103, direct: 3, gatewayDevices: 35, batch: 
 const testStart = 1_790_000_000_999_000
 
 // published decodes publishes from..to of a connection with another parser than the cluster's, as rows by device.
-func published(t *testing.T, c *schedule, from, to int64) map[string][]api.Reading {
+func published(t *testing.T, c *schedule, from, to int64) map[string][]v1.Reading {
 	t.Helper()
-	rows := map[string][]api.Reading{}
+	rows := map[string][]v1.Reading{}
 	var e encoder
 	for n := from; n < to; n++ {
 		e.body(c, testStart, n)
@@ -46,7 +46,7 @@ func published(t *testing.T, c *schedule, from, to int64) map[string][]api.Readi
 		}
 		for _, m := range messages {
 			for name, v := range m.Sensors {
-				rows[m.Device] = append(rows[m.Device], api.Reading{Time: api.Time(m.Timestamp.UnixMicro()), Sensor: name, Value: api.Float(v)})
+				rows[m.Device] = append(rows[m.Device], v1.Reading{Time: v1.Time(m.Timestamp.UnixMicro()), Sensor: name, Value: v1.Float(v)})
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func TestEveryDeviceSendsWhatTheAuditExpectsOnceARound(t *testing.T) {
 		c, id := uneven.schedule(uneven.connectionOf(device)), deviceID(uneven.seed, device)
 		due := c.due(rounds*uneven.interval - 1)
 		rows := published(t, &c, 0, due)[id]
-		if !slices.IsSortedFunc(rows, func(a, b api.Reading) int { return int(a.Time - b.Time) }) {
+		if !slices.IsSortedFunc(rows, func(a, b v1.Reading) int { return int(a.Time - b.Time) }) {
 			t.Errorf("the clock of %s goes back: %v", id, rows)
 		}
 		a.compare(&c, testStart, device, due, rows)

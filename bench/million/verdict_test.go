@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
 )
 
 // sound is the result of a run in which nothing is wrong but what rows does to those of the sample.
-func sound(t *testing.T, rows func([]api.Reading) []api.Reading) *Result {
+func sound(t *testing.T, rows func([]v1.Reading) []v1.Reading) *Result {
 	const device, publishes = 50, 20
 	c := uneven.schedule(uneven.connectionOf(device))
-	a := &Audit{Sent: 1000, Acknowledged: 1000, Stored: []int64{3600, 3600, 3600}, Ledger: api.LedgerCounts{Applied: 1000, Flushed: 900, Duplicate: 7}}
+	a := &Audit{Sent: 1000, Acknowledged: 1000, Stored: []int64{3600, 3600, 3600}, Ledger: v1.LedgerCounts{Applied: 1000, Flushed: 900, Duplicate: 7}}
 	a.compare(&c, testStart, device, publishes, rows(published(t, &c, 0, publishes)[deviceID(uneven.seed, device)]))
 	r := &Result{Config: Config{MemoryGiB: 12, Setup: bench.Setup{Shards: 1}}, Steady: &Steady{}, Audit: a, MemoryPeak: 12 * gib}
 	for i := range 90 {
@@ -43,21 +43,21 @@ func TestVerdictFailsWhereItShould(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		rows    func([]api.Reading) []api.Reading
+		rows    func([]v1.Reading) []v1.Reading
 		change  func(*Result)
 		stopped error
 		want    []string
 	}{
 		"nothing wrong":          {},
-		"a row missing":          {rows: func(r []api.Reading) []api.Reading { return r[1:] }, want: []string{lost}},
-		"no rows":                {rows: func([]api.Reading) []api.Reading { return nil }, want: []string{lost}},
-		"a row doubled":          {rows: func(r []api.Reading) []api.Reading { return append(r, r[3]) }, want: []string{twice}},
-		"a row for another":      {rows: func(r []api.Reading) []api.Reading { r[0] = r[1]; return r }, want: []string{lost, twice}},
-		"a wrong value":          {rows: func(r []api.Reading) []api.Reading { r[2].Value += 0.01; return r }, want: []string{lost, twice}},
+		"a row missing":          {rows: func(r []v1.Reading) []v1.Reading { return r[1:] }, want: []string{lost}},
+		"no rows":                {rows: func([]v1.Reading) []v1.Reading { return nil }, want: []string{lost}},
+		"a row doubled":          {rows: func(r []v1.Reading) []v1.Reading { return append(r, r[3]) }, want: []string{twice}},
+		"a row for another":      {rows: func(r []v1.Reading) []v1.Reading { r[0] = r[1]; return r }, want: []string{lost, twice}},
+		"a wrong value":          {rows: func(r []v1.Reading) []v1.Reading { r[2].Value += 0.01; return r }, want: []string{lost, twice}},
 		"an empty sample":        {change: func(r *Result) { r.Audit.Rows = 0 }, want: []string{lost}},
 		"ledger one short":       {change: func(r *Result) { r.Audit.Ledger.Applied-- }, want: []string{lost}},
 		"ledger one over":        {change: func(r *Result) { r.Audit.Ledger.Applied++ }, want: []string{twice}},
-		"a repeat found late":    {change: func(r *Result) { r.Audit.Ledger = api.LedgerCounts{Applied: 1001, Flushed: 901, Repeats: 4} }},
+		"a repeat found late":    {change: func(r *Result) { r.Audit.Ledger = v1.LedgerCounts{Applied: 1001, Flushed: 901, Repeats: 4} }},
 		"a replica lacks a row":  {change: func(r *Result) { r.Audit.Stored[1]-- }, want: []string{lost}},
 		"a replica has one more": {change: func(r *Result) { r.Audit.Stored[2]++ }, want: []string{twice}},
 		"a complete database":    {change: inDatabase(Tables{Readings: 3600})},

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // rollbackAlarm begins the alarm about a log that is behind its database. It promises that stored rows are kept.
@@ -15,7 +15,7 @@ const rollbackAlarm = "the log of shard "
 
 // respond records the alarms about lost data and accepts the losses, as an operator without a better copy does. The model
 // decides whether the loss was permitted.
-func (r *run) respond(ctx context.Context, cl *client.Client, st *api.Status) error {
+func (r *run) respond(ctx context.Context, cl *client.Client, st *v1.Status) error {
 	for _, s := range st.Shards {
 		if s.Lost == "" {
 			continue

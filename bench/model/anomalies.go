@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
@@ -33,8 +32,8 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 	if err := w.publish(ctx, w.publisher, []message{w.newMessage(readingKind, device, "cause")}, true); err != nil {
 		return err
 	}
-	at := api.Time(time.Now().UnixMicro())
-	finding := api.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
+	at := v1.Time(time.Now().UnixMicro())
+	finding := v1.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
 	kind := anomalyKind
 	if !w.plan.Previous && w.rng.IntN(3) == 0 {
 		kind, finding.Source, finding.Closed = ackKind, ackSource, nil
@@ -52,7 +51,7 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 }
 
 func (r *run) readAnomalies(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a api.Anomaly) {
+	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
 		if a.Source == anomalySource || a.Source == siteAlertSource {
 			into.add(anomalyKey(anomalyKind, a.DeviceID, int64(a.Opened)), present)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // backupKey encrypts the temporary repository: 32 bytes in hexadecimal.
@@ -174,7 +174,7 @@ func (r *run) startEmpty(ctx context.Context) error {
 		return err
 	}
 	for range r.plan.Nodes {
-		err := r.waitStatus(ctx, func(_ context.Context, st *api.Status) error {
+		err := r.waitStatus(ctx, func(_ context.Context, st *v1.Status) error {
 			if len(st.Nodes) < r.plan.Nodes {
 				return fmt.Errorf("%s knows %d nodes", st.Node, len(st.Nodes))
 			}

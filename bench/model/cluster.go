@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
@@ -192,7 +192,7 @@ func wipe(nodes ...*devcluster.Node) error {
 }
 
 // waitStatus waits until the status satisfies a condition, and responds to alarms meanwhile.
-func (r *run) waitStatus(ctx context.Context, condition func(context.Context, *api.Status) error) error {
+func (r *run) waitStatus(ctx context.Context, condition func(context.Context, *v1.Status) error) error {
 	return r.retry(ctx, func(ctx context.Context) error {
 		if err := r.replaceEvicted(); err != nil {
 			return permanent{err}
@@ -215,12 +215,12 @@ func (r *run) waitStatus(ctx context.Context, condition func(context.Context, *a
 
 // waitStable waits until all members are ready, and every shard has a leader and all its voters.
 func (r *run) waitStable(ctx context.Context) error {
-	return r.waitStatus(ctx, func(ctx context.Context, st *api.Status) error {
+	return r.waitStatus(ctx, func(ctx context.Context, st *v1.Status) error {
 		if len(st.Shards) == 0 || len(st.Moves) > 0 {
 			return fmt.Errorf("%d shards, %d moves", len(st.Shards), len(st.Moves))
 		}
 		for _, s := range st.Shards {
-			building := slices.ContainsFunc(s.Replicas, func(x api.Replica) bool { return x.Role == api.RoleNonvoter || x.Incarnation == 0 })
+			building := slices.ContainsFunc(s.Replicas, func(x v1.Replica) bool { return x.Role == v1.RoleNonvoter || x.Incarnation == 0 })
 			if s.Leader == "" || building || len(s.Replicas) != r.plan.Nodes {
 				return fmt.Errorf("shard %d has leader %q and replicas %v", s.ID, s.Leader, s.Replicas)
 			}
@@ -256,5 +256,5 @@ func (r *run) replaceEvicted() error {
 
 // callAttended is call for requests that an unanswered alarm could block.
 func (r *run) callAttended(ctx context.Context, do request) error {
-	return r.waitStatus(ctx, func(ctx context.Context, _ *api.Status) error { return ask(ctx, r.anyNode(), do) })
+	return r.waitStatus(ctx, func(ctx context.Context, _ *v1.Status) error { return ask(ctx, r.anyNode(), do) })
 }

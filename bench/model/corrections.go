@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // correct deletes the later two thirds of a device's mixedSensor, and sends every other deleted reading again.
@@ -26,7 +26,7 @@ func (r *run) correct(ctx context.Context, i int) error {
 	known := true
 	err := r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
 		err := cl.DeleteReadings(ctx, device, mixedSensor, from, time.Now().Add(time.Hour))
-		if known = !errors.Is(err, api.ErrNotFound); !known { // it has been offline since its deletion
+		if known = !errors.Is(err, v1.ErrNotFound); !known { // it has been offline since its deletion
 			return nil
 		}
 		return err

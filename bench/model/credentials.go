@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/passhash"
 )
 
@@ -46,23 +46,23 @@ var fingerprintPadding = strings.Repeat("f", 56)
 
 func (r *run) register(ctx context.Context, device string) error {
 	k := key{credentialKind, device, fmt.Sprintf("%08d", r.unique())}
-	return r.addCredential(ctx, k, api.Registration{Device: device, Fingerprint: k.name + fingerprintPadding})
+	return r.addCredential(ctx, k, v1.Registration{Device: device, Fingerprint: k.name + fingerprintPadding})
 }
 
 // registerKey adds a pre-shared key, whose note is its name in the model.
 func (r *run) registerKey(ctx context.Context, device string) error {
-	return r.addCredential(ctx, key{credentialKind, device, "key"}, api.Registration{Device: device, SharedKey: fingerprintPadding, Note: "key"})
+	return r.addCredential(ctx, key{credentialKind, device, "key"}, v1.Registration{Device: device, SharedKey: fingerprintPadding, Note: "key"})
 }
 
 // registerHash adds an imported password hash, whose note is its name in the model.
 func (r *run) registerHash(ctx context.Context, device string) error {
 	hash := passhash.Format("sha256", "suffix", nil, make([]byte, sha256.Size))
-	return r.addCredential(ctx, key{credentialKind, device, "hash"}, api.Registration{Device: device, PasswordHash: hash, Note: "hash"})
+	return r.addCredential(ctx, key{credentialKind, device, "hash"}, v1.Registration{Device: device, PasswordHash: hash, Note: "hash"})
 }
 
-func (r *run) addCredential(ctx context.Context, k key, credential api.Registration) error {
+func (r *run) addCredential(ctx context.Context, k key, credential v1.Registration) error {
 	return r.set(ctx, k, valid, func(ctx context.Context, cl *client.Client) error {
-		res, err := cl.Register(ctx, []api.Registration{credential})
+		res, err := cl.Register(ctx, []v1.Registration{credential})
 		if err == nil && res[0].Error != "" {
 			err = errors.New(res[0].Error)
 		}
@@ -84,7 +84,7 @@ func (r *run) revoke(ctx context.Context, i int) error {
 }
 
 func (r *run) readCredentials(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.AllCredentials(ctx, time.Time{}), func(d api.DeviceCredentials) {
+	return each(cl.AllCredentials(ctx, time.Time{}), func(d v1.DeviceCredentials) {
 		if d.Device == siteID { // each of its connections checks its certificate
 			return
 		}

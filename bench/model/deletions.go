@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // deletionKind is the record of a deletion, which outlives the device.
@@ -41,7 +41,7 @@ func (r *run) deleteAndRegister(ctx context.Context, device string) error {
 }
 
 func (r *run) readDeletions(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Deletions(ctx, ""), func(d api.Deletion) {
+	return each(cl.Deletions(ctx, ""), func(d v1.Deletion) {
 		value := present
 		if len(d.Left) > 0 && (r.erasesTier || !slices.Equal(d.Left, []string{"bucket"})) {
 			value = "rows left in " + strings.Join(d.Left, ", ")

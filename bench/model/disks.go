@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
@@ -182,9 +182,9 @@ func (r *run) waitCaughtUp(ctx context.Context, n *devcluster.Node) error {
 	if err := r.waitStable(ctx); err != nil {
 		return err
 	}
-	var first []api.Shard
-	return r.waitStatus(ctx, func(_ context.Context, st *api.Status) error {
-		if slices.ContainsFunc(st.Shards, func(s api.Shard) bool { return s.Leader == "" }) {
+	var first []v1.Shard
+	return r.waitStatus(ctx, func(_ context.Context, st *v1.Status) error {
+		if slices.ContainsFunc(st.Shards, func(s v1.Shard) bool { return s.Leader == "" }) {
 			return errors.New("a shard has no leader")
 		}
 		if len(first) != len(st.Shards) {
@@ -194,7 +194,7 @@ func (r *run) waitCaughtUp(ctx context.Context, n *devcluster.Node) error {
 		for i, s := range st.Shards {
 			later = min(later, s.Committed-min(s.Committed, first[i].Committed))
 		}
-		if !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return string(x.ID) == n.ID && x.Lag != nil && *x.Lag <= later }) {
+		if !slices.ContainsFunc(st.Nodes, func(x v1.Node) bool { return string(x.ID) == n.ID && x.Lag != nil && *x.Lag <= later }) {
 			return fmt.Errorf("%s has not caught up", n.ID)
 		}
 		return nil
@@ -267,8 +267,8 @@ func (r *run) clone(ctx context.Context, i int) error {
 	if err := r.waitStable(ctx); err != nil {
 		return err
 	}
-	return r.waitStatus(ctx, func(_ context.Context, st *api.Status) error {
-		if !slices.ContainsFunc(st.Nodes, func(x api.Node) bool { return x.HTTP == n.HTTP }) {
+	return r.waitStatus(ctx, func(_ context.Context, st *v1.Status) error {
+		if !slices.ContainsFunc(st.Nodes, func(x v1.Node) bool { return x.HTTP == n.HTTP }) {
 			return fmt.Errorf("%s is listed with the address of its clone", n.ID)
 		}
 		return nil

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -63,7 +62,7 @@ func (r *run) checkNotOffered(ctx context.Context, job string) error {
 }
 
 // resumeHold responds to the alarm about a hold, as an operator does who wants all restored jobs.
-func (r *run) resumeHold(ctx context.Context, cl *client.Client, st *api.Status) error {
+func (r *run) resumeHold(ctx context.Context, cl *client.Client, st *v1.Status) error {
 	if r.keepsHold || !slices.ContainsFunc(st.AlarmDetails, func(a alarm.Alarm) bool { return a.Code == alarm.DevicesOnHold }) {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // jobKind is the status of a job together with that of its executions, which are in other shards.
@@ -29,7 +29,7 @@ func (w *writer) writeJob(ctx context.Context) error {
 		})
 	}
 	n := w.unique()
-	spec := jobs.Spec{
+	spec := jobspec.Spec{
 		ID: fmt.Sprintf("job-%06d", n), Document: []byte(`{"operation":"reboot"}`),
 		Targets: targets.Set{IDs: []string{fmt.Sprint("agent-", n, "a"), fmt.Sprint("agent-", n, "b")}},
 	}

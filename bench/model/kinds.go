@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // kind is one kind of state that the model follows.
@@ -73,7 +73,7 @@ func hasTable(k key) bool {
 // each calls do for the elements of a list. A list that is not found is empty.
 func each[T any](list iter.Seq2[T, error], do func(T)) error {
 	for x, err := range list {
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			return nil
 		} else if err != nil {
 			return err

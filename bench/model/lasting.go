@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // Tanks are devices that test the state of slow-fault detection and of forecast rules. Each sends five days of history at the start
@@ -66,7 +66,7 @@ func (r *run) startTanks(ctx context.Context) error {
 		return nil
 	}
 	err := r.call(ctx, func(ctx context.Context, cl *client.Client) error {
-		return cl.PutHealthRule(ctx, tankRule, api.HealthRuleRequest{Where: tankPrefix + "_level <= 0", Within: "72h"})
+		return cl.PutHealthRule(ctx, tankRule, v1.HealthRuleRequest{Where: tankPrefix + "_level <= 0", Within: "72h"})
 	})
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (r *run) publishTanks(ctx context.Context, messages []message) error {
 }
 
 func (r *run) readTankAlerts(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a api.Anomaly) {
+	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
 		if !strings.HasPrefix(a.Sensor, tankPrefix) || r.postgres && a.Closed != nil { // a database keeps the alerts of abandoned histories
 			return
 		}

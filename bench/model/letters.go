@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // A constraint refuses the readings of refusedSensor. Each is either one dead letter or, after a replay, one row.
@@ -54,7 +54,7 @@ func (r *run) readLetters(ctx context.Context, cl *client.Client, into observed)
 		}
 	}
 	for _, d := range devices {
-		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Sensor: refusedSensor}), func(x api.Reading) {
+		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Sensor: refusedSensor}), func(x v1.Reading) {
 			into.add(readingKey(letterKind, d, int64(x.Time), x.Sensor, float64(x.Value)), present)
 		})
 		if err != nil {

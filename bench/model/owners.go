@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
@@ -95,7 +94,7 @@ func (r *run) finishCoolers(ctx context.Context) error {
 				got = append(got, fmt.Sprintf("%s %v", g.Spec, g.Owners))
 			}
 		}
-		err = each(cl.Anomalies(ctx, client.ListQuery{}), func(a api.Anomaly) {
+		err = each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
 			if a.Sensor == coolerSensor || a.Sensor == secondRoom {
 				got = append(got, fmt.Sprintf("%s %s closed=%t reason=%s", a.Sensor, a.Rule, a.Closed != nil, a.EndReason))
 			}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // checkPromQL requires that PromQL sees the readings of the readings API, which the caller compares with the model. It skips
@@ -21,7 +21,7 @@ func (r *run) checkPromQL(ctx context.Context, cl *client.Client) error {
 	}
 	for _, s := range result.Series {
 		device, millis := s.Labels["device_id"], map[int64]bool{}
-		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: device, Sensor: "v"}), func(x api.Reading) { millis[int64(x.Time)/1000] = true })
+		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: device, Sensor: "v"}), func(x v1.Reading) { millis[int64(x.Time)/1000] = true })
 		if err != nil {
 			return err
 		}

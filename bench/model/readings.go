@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -152,7 +152,7 @@ func (r *run) readReadings(ctx context.Context, cl *client.Client, into observed
 		include = telemetry.QualityMarked
 	}
 	for _, d := range r.allDevices() {
-		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Include: include}), func(x api.Reading) {
+		err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Include: include}), func(x v1.Reading) {
 			if !unmodelled(x.Sensor) {
 				into.add(markedKey(d, int64(x.Time), x.Sensor, float64(x.Value), x.Text, string(x.Status)), present)
 			}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 const retainedKind = "retained"
@@ -47,5 +47,5 @@ func (w *writer) writeRetained(ctx context.Context) error {
 }
 
 func (r *run) readRetained(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Retained(ctx, "+/+/note", true), func(m api.RetainedMessage) { into.add(retainedKey(m.Topic), m.Payload) })
+	return each(cl.Retained(ctx, "+/+/note", true), func(m v1.RetainedMessage) { into.add(retainedKey(m.Topic), m.Payload) })
 }

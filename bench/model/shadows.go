@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // shadowKind is a field of the desired state of a device.
@@ -24,7 +24,7 @@ func (w *writer) writeShadow(ctx context.Context) error {
 func (r *run) readShadows(ctx context.Context, cl *client.Client, into observed) error {
 	for _, d := range devices {
 		s, err := cl.Shadow(ctx, client.ShadowID{Device: d}, false)
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			continue
 		} else if err != nil {
 			return err

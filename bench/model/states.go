@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // stateKind is the latest text of latestSensor, whose history the model ignores. Other marked readings are of readingKind.
@@ -93,7 +93,7 @@ func (r *run) readStates(ctx context.Context, cl *client.Client, into observed) 
 func readTexts(ctx context.Context, cl *client.Client, into observed, kind string, sensors ...string) error {
 	for _, id := range devices {
 		d, err := cl.Device(ctx, id)
-		if err != nil && !errors.Is(err, api.ErrNotFound) {
+		if err != nil && !errors.Is(err, v1.ErrNotFound) {
 			return err
 		}
 		for _, s := range d.States {

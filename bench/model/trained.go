@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
@@ -72,9 +71,9 @@ func (r *run) checkTrained(ctx context.Context, cl *client.Client) error {
 	}
 	lossy := r.follower.mayDrop || r.postgres && r.follower.incomplete
 	for _, d := range devices {
-		counts := map[string]map[api.Time]int{trainedInput: {}, trainedName + ".score": {}}
+		counts := map[string]map[v1.Time]int{trainedInput: {}, trainedName + ".score": {}}
 		for sensor, times := range counts {
-			if err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Sensor: sensor}), func(x api.Reading) { times[x.Time]++ }); err != nil {
+			if err := each(cl.Readings(ctx, client.ReadingsQuery{Device: d, Sensor: sensor}), func(x v1.Reading) { times[x.Time]++ }); err != nil {
 				return err
 			}
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
@@ -167,7 +167,7 @@ func (d *device) ask(ctx context.Context, topic string, payload []byte) (*paho.P
 }
 
 type document struct {
-	firmware.Manifest
+	manifest.Manifest
 	Signature   []byte
 	URL, Stream string
 }

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // Behaviour is what a firmware does, whatever its device has said of the update.
@@ -30,13 +30,13 @@ const (
 )
 
 // Image is a file of firmware with its signed description.
-func Image(key ed25519.PrivateKey, model, version string, does Behaviour, size int) (firmware.Artefact, []byte) {
+func Image(key ed25519.PrivateKey, model, version string, does Behaviour, size int) (manifest.Artefact, []byte) {
 	b := make([]byte, size)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(model + version))).Read(b) // it never fails
 	copy(b, does+"\n")
 	sum := sha256.Sum256(b)
-	m := firmware.Manifest{Model: model, Version: version, Size: int64(size), SHA256: hex.EncodeToString(sum[:])}
-	return firmware.Artefact{Manifest: m, Signature: m.Sign(key)}, b
+	m := manifest.Manifest{Model: model, Version: version, Size: int64(size), SHA256: hex.EncodeToString(sum[:])}
+	return manifest.Artefact{Manifest: m, Signature: m.Sign(key)}, b
 }
 
 // Config describes a fleet. Its devices are MODEL-0 and so on; every other one downloads over HTTP, the rest over MQTT.

@@ -266,7 +266,7 @@ func (n *node) fetch(ctx context.Context) {
 	}
 }
 
-func (n *node) copySegments(ctx context.Context, id telemetry.ShardID, from *parquet.Store, r parquet.Range) {
+func (n *node) copySegments(ctx context.Context, id telemetry.ShardID, from *parquet.Store, r store.Range) {
 	for _, seg := range from.Segments(id) {
 		if seg.From < r.From || seg.To > r.To {
 			continue

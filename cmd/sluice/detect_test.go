@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func TestDetectFindsWhatSticksOut(t *testing.T) {
@@ -128,7 +128,7 @@ func TestDetectKnowsPhysicalRanges(t *testing.T) {
 		fmt.Fprintf(&b, "2026-01-01T00:%02d:00Z,%g,7\n", i, v)
 	}
 	stdout, stderr, code := sluice(t, b.String(), "detect", "-", "--range", "a, =b=-40:125", "--range=c=0:10", "--json", "--alerts")
-	var a api.Anomaly
+	var a v1.Anomaly
 	if err := json.Unmarshal([]byte(stdout), &a); err != nil || code != 0 {
 		t.Fatalf("exit code %d, %q, %s", code, stdout, stderr)
 	}

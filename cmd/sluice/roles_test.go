@@ -17,6 +17,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/bench/apitest"
@@ -129,7 +130,7 @@ func (g *rolesAsked) Who(*http.Request) auth.Principal { return auth.Principal{}
 // brokerless names no MQTT address, so that commands that publish end before they connect to one.
 type brokerless struct{ api.Cluster }
 
-func (b brokerless) Status(ctx context.Context) (api.Status, error) {
+func (b brokerless) Status(ctx context.Context) (v1.Status, error) {
 	st, err := b.Cluster.Status(ctx)
 	for i := range st.Nodes {
 		st.Nodes[i].MQTT = ""

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -66,30 +66,30 @@ func wants(t *testing.T, err error, want string) {
 
 // cluster has one shard, whose replica leaves a node that drains unless it is stuck.
 type cluster struct {
-	st    api.Status
+	st    v1.Status
 	stuck bool
 	did   []string
 }
 
 // nodes are s-0, s-1 and so on, in the zones of the letters; a capital one is dead. The last three have the shard.
 func nodes(zones string) *cluster {
-	c := &cluster{st: api.Status{ClusterID: "C", Replicas: 3, Shards: []api.Shard{{}}}}
+	c := &cluster{st: v1.Status{ClusterID: "C", Replicas: 3, Shards: []v1.Shard{{}}}}
 	for i, z := range zones {
-		n := api.Node{ID: telemetry.NodeID(fmt.Sprint("s-", i)), Zone: telemetry.Zone(strings.ToLower(string(z))), State: api.NodeAlive}
+		n := v1.Node{ID: telemetry.NodeID(fmt.Sprint("s-", i)), Zone: telemetry.Zone(strings.ToLower(string(z))), State: v1.NodeAlive}
 		if z < 'a' {
-			n.State = api.NodeDead
+			n.State = v1.NodeDead
 		}
 		if c.st.Nodes = append(c.st.Nodes, n); i >= len(zones)-3 {
-			c.st.Shards[0].Replicas = append(c.st.Shards[0].Replicas, api.Replica{Node: n.ID, Role: api.RoleVoter})
+			c.st.Shards[0].Replicas = append(c.st.Shards[0].Replicas, v1.Replica{Node: n.ID, Role: v1.RoleVoter})
 		}
 	}
 	return c
 }
 
-func (c *cluster) Status(context.Context) (api.Status, error) {
+func (c *cluster) Status(context.Context) (v1.Status, error) {
 	for _, n := range c.st.Nodes {
-		if s := &c.st.Shards[0]; n.State == api.NodeDraining && !c.stuck {
-			s.Replicas = slices.DeleteFunc(s.Replicas, func(r api.Replica) bool { return r.Node == n.ID })
+		if s := &c.st.Shards[0]; n.State == v1.NodeDraining && !c.stuck {
+			s.Replicas = slices.DeleteFunc(s.Replicas, func(r v1.Replica) bool { return r.Node == n.ID })
 		}
 	}
 	return c.st, nil
@@ -97,7 +97,7 @@ func (c *cluster) Status(context.Context) (api.Status, error) {
 
 func (c *cluster) Leave(_ context.Context, ids ...telemetry.NodeID) error {
 	for _, id := range ids {
-		c.st.Nodes[slices.IndexFunc(c.st.Nodes, func(n api.Node) bool { return n.ID == id })].State = api.NodeDraining
+		c.st.Nodes[slices.IndexFunc(c.st.Nodes, func(n v1.Node) bool { return n.ID == id })].State = v1.NodeDraining
 	}
 	c.did = append(c.did, "drain")
 	return nil

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -26,7 +26,7 @@ const askMax = 30 * time.Second
 
 // Cluster is the API of Sluice, see package client.
 type Cluster interface {
-	Status(context.Context) (api.Status, error)
+	Status(context.Context) (v1.Status, error)
 	Leave(context.Context, ...telemetry.NodeID) error
 	Evict(context.Context, telemetry.NodeID) error
 }
@@ -98,7 +98,7 @@ func (p *Pod) forgetIfLeft(ctx context.Context, s Start, c Cluster) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
-	var st api.Status
+	var st v1.Status
 	err = p.until(ctx, func() (err error) {
 		if st, err = c.Status(ctx); err == nil && (st.ClusterID != string(id) || len(st.Shards) == 0) {
 			err = fmt.Errorf("node %s cannot report the status of cluster %s", st.Node, id)
@@ -109,7 +109,7 @@ func (p *Pod) forgetIfLeft(ctx context.Context, s Start, c Cluster) error {
 		p.say("cannot determine whether this node has left the cluster, so it starts with its data. If it is rejected, delete the pod")
 		return nil
 	}
-	if !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return string(n.ID) == s.Name }) {
+	if !slices.ContainsFunc(st.Nodes, func(n v1.Node) bool { return string(n.ID) == s.Name }) {
 		p.say("this node has left the cluster: starting as a new node")
 		if err := os.RemoveAll(filepath.Join(s.Volume, dataDir)); err != nil {
 			return err

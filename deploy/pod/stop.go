@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -79,10 +79,10 @@ func (p *Pod) awaitQuorum(ctx context.Context, e End, c Cluster) error {
 }
 
 // needed is an error while shards have a quorum with the node and none without it, and could have.
-func needed(st *api.Status, self telemetry.NodeID) error {
+func needed(st *v1.Status, self telemetry.NodeID) error {
 	away := map[telemetry.NodeID]bool{}
 	for _, n := range st.Nodes {
-		away[n.ID] = n.State == api.NodeDead || n.State == api.NodeSuspect
+		away[n.ID] = n.State == v1.NodeDead || n.State == v1.NodeSuspect
 	}
 	var missed []string
 	shards := 0
@@ -91,9 +91,9 @@ func needed(st *api.Status, self telemetry.NodeID) error {
 		all, votes := len(s.Replicas), false
 		for _, r := range s.Replicas {
 			switch {
-			case slices.ContainsFunc(st.Moves, func(m api.Move) bool { return m.Shard == s.ID && m.To == r.Node }) && r.Role == api.RoleNonvoter:
+			case slices.ContainsFunc(st.Moves, func(m v1.Move) bool { return m.Shard == s.ID && m.To == r.Node }) && r.Role == v1.RoleNonvoter:
 				all-- // it is not one of them yet
-			case away[r.Node] || r.Role == api.RoleNonvoter:
+			case away[r.Node] || r.Role == v1.RoleNonvoter:
 				missing = append(missing, string(r.Node))
 			case r.Node == self:
 				votes = true
@@ -136,7 +136,7 @@ func (p *Pod) leave(ctx context.Context, e End, c Cluster) error {
 			return nil
 		}
 		heard = time.Now()
-		i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.ID == self })
+		i := slices.IndexFunc(st.Nodes, func(n v1.Node) bool { return n.ID == self })
 		if st.ClusterID == "" {
 			return nil // it has never been a member
 		}
@@ -146,7 +146,7 @@ func (p *Pod) leave(ctx context.Context, e End, c Cluster) error {
 		if stays = enoughStay(&st, set, wanted); stays != nil {
 			return nil
 		}
-		if st.Nodes[i].State != api.NodeDraining {
+		if st.Nodes[i].State != v1.NodeDraining {
 			if err := c.Leave(ctx, surplus(&st, set, wanted)...); err != nil { // together, so that no replica moves twice
 				return err
 			}
@@ -166,9 +166,9 @@ func (p *Pod) leave(ctx context.Context, e End, c Cluster) error {
 }
 
 // surplus are the nodes that run, and whose pods are not wanted.
-func surplus(st *api.Status, set string, wanted int) (out []telemetry.NodeID) {
+func surplus(st *v1.Status, set string, wanted int) (out []telemetry.NodeID) {
 	for _, n := range st.Nodes {
-		if of, number, ok := ordinal(string(n.ID)); ok && of == set && number >= wanted && n.State != api.NodeDead {
+		if of, number, ok := ordinal(string(n.ID)); ok && of == set && number >= wanted && n.State != v1.NodeDead {
 			out = append(out, n.ID)
 		}
 	}
@@ -176,7 +176,7 @@ func surplus(st *api.Status, set string, wanted int) (out []telemetry.NodeID) {
 }
 
 // enoughStay is an error if the pods that are wanted cannot keep the shards as safe as they are.
-func enoughStay(st *api.Status, set string, wanted int) error {
+func enoughStay(st *v1.Status, set string, wanted int) error {
 	nodes, zones, zonesNow := 0, map[telemetry.Zone]bool{}, map[telemetry.Zone]bool{}
 	for _, n := range st.Nodes {
 		zonesNow[n.Zone] = true
@@ -194,10 +194,10 @@ func enoughStay(st *api.Status, set string, wanted int) error {
 }
 
 // turn is nil when a node has no replica, and those with higher numbers have gone.
-func turn(st *api.Status, set string, number int) error {
+func turn(st *v1.Status, set string, number int) error {
 	self, held := telemetry.NodeID(fmt.Sprintf("%s-%d", set, number)), 0
 	for _, s := range st.Shards {
-		if slices.ContainsFunc(s.Replicas, func(r api.Replica) bool { return r.Node == self }) {
+		if slices.ContainsFunc(s.Replicas, func(r v1.Replica) bool { return r.Node == self }) {
 			held++
 		}
 	}

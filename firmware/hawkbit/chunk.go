@@ -3,7 +3,7 @@ package hawkbit
 import (
 	"path"
 
-	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -11,7 +11,7 @@ import (
 const downloadPathMax = 199
 
 // chunk describes an artefact as a software module.
-func (s *Service) chunk(c Caller, a *firmware.Artefact) Chunk {
+func (s *Service) chunk(c Caller, a *manifest.Artefact) Chunk {
 	link := Link{s.downloadLink(c, a)}
 	file := ChunkArtifact{Filename: a.File, Size: a.Size, Hashes: map[string]string{"sha1": a.SHA1, "md5": a.MD5, "sha256": a.SHA256}, Links: map[string]Link{"download-http": link}}
 	if !c.Embedded {
@@ -26,7 +26,7 @@ func (s *Service) chunk(c Caller, a *firmware.Artefact) Chunk {
 
 // downloadLink has hawkBit's own path, which older versions of Zephyr require. Its token serves clients that send no
 // credentials with a download.
-func (s *Service) downloadLink(c Caller, a *firmware.Artefact) string {
+func (s *Service) downloadLink(c Caller, a *manifest.Artefact) string {
 	if !s.Library.BindsLinks() { // some nodes do not have the route
 		return s.Library.Link(c.Origin, a, clock.Now())
 	}

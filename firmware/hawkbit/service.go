@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/device/firmware/actions"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -35,7 +36,7 @@ type Service struct {
 	Shards   Shards
 	Count    func() uint32                                                        // of shards
 	Ask      func(context.Context, executions.Request) (executions.Answer, error) // the jobs of a device
-	Artefact func(job string) *firmware.Artefact                                  // that a job installs, nil for none
+	Artefact func(job string) *manifest.Artefact                                  // that a job installs, nil for none
 
 	repeats repeats
 }
@@ -131,7 +132,7 @@ func (s *Service) Poll(ctx context.Context, c Caller) (out Base, err error) {
 }
 
 func noAction(c Caller, action string) error {
-	return firmware.Errorf(device.ErrNotFound, "%s has no current action %.20s: poll for the current action", c.Device, action)
+	return manifest.Errorf(device.ErrNotFound, "%s has no current action %.20s: poll for the current action", c.Device, action)
 }
 
 // Deployment says what an action installs. From then on the device has begun.
@@ -165,7 +166,7 @@ func (s *Service) Deployment(ctx context.Context, c Caller, action string) (out 
 func (s *Service) update(ctx context.Context, id, job string, number int, to executions.Status, details map[string]string) error {
 	a, err := s.Ask(ctx, executions.Request{Op: executions.Update, Device: id, Job: job, Number: number, Status: to, Details: details, NoDocument: true})
 	if err == nil && a.Refusal != nil {
-		err = firmware.Errorf(ErrGone, "%s", a.Refusal.Message)
+		err = manifest.Errorf(ErrGone, "%s", a.Refusal.Message)
 	}
 	return err
 }
@@ -183,7 +184,7 @@ func (f *Feedback) status() (to executions.Status, closes bool, err error) {
 	case "proceeding", "scheduled", "resumed", "download", "downloaded", "rejected": // the last is "not now"
 		return executions.InProgress, false, nil
 	}
-	return 0, false, firmware.Errorf(device.ErrInvalid, "invalid status.execution %.40q: use proceeding, scheduled, resumed, download, downloaded, rejected, canceled or closed", f.Status.Execution)
+	return 0, false, manifest.Errorf(device.ErrInvalid, "invalid status.execution %.40q: use proceeding, scheduled, resumed, download, downloaded, rejected, canceled or closed", f.Status.Execution)
 }
 
 func (f *Feedback) details() map[string]string {
@@ -214,7 +215,7 @@ func (s *Service) Feedback(ctx context.Context, c Caller, action string, f *Feed
 	case closes:
 		return nil
 	default:
-		return firmware.Errorf(ErrGone, "%v", noAction(c, action))
+		return manifest.Errorf(ErrGone, "%v", noAction(c, action))
 	}
 	if err := s.update(ctx, c.Device, job, number, to, f.details()); !closes || err != nil && !errors.Is(err, ErrGone) {
 		return err
@@ -254,7 +255,7 @@ func (s *Service) Describe(ctx context.Context, c Caller, d *ConfigData, publish
 		return err
 	}
 	if mode := strings.ToLower(d.Mode); mode != "" && mode != "merge" && mode != "replace" {
-		return firmware.Errorf(device.ErrInvalid, "unsupported mode %.20q: devices can add and change attributes, but only operators can remove them", d.Mode)
+		return manifest.Errorf(device.ErrInvalid, "unsupported mode %.20q: devices can add and change attributes, but only operators can remove them", d.Mode)
 	}
 	if len(d.Data) > 0 {
 		payload, _ := json.Marshal(map[string]any{"sensors": struct{}{}, "metadata": d.Data}) // texts

@@ -11,7 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/firmware/watch"
-	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 )
 
 // The records among the settings of the cluster.
@@ -19,8 +20,8 @@ const (
 	runningMax = 32
 )
 
-func parse(text string) (*Record, error) {
-	r := new(Record)
+func parse(text string) (*rolloutspec.Record, error) {
+	r := new(rolloutspec.Record)
 	if err := json.Unmarshal([]byte(text), r); err != nil {
 		return nil, err
 	}
@@ -31,7 +32,7 @@ func parse(text string) (*Record, error) {
 }
 
 // parseAll returns those that can be read, the newest first.
-func parseAll(texts map[string]string) (records []*Record, err error) {
+func parseAll(texts map[string]string) (records []*rolloutspec.Record, err error) {
 	for id, text := range texts {
 		if r, wrong := parse(text); wrong == nil {
 			records = append(records, r)
@@ -39,7 +40,7 @@ func parseAll(texts map[string]string) (records []*Record, err error) {
 			err = errors.Join(err, fmt.Errorf("rollout %s: %w", id, wrong))
 		}
 	}
-	slices.SortFunc(records, func(a, b *Record) int {
+	slices.SortFunc(records, func(a, b *rolloutspec.Record) int {
 		if c := b.Created.Compare(a.Created); c != 0 {
 			return c
 		}
@@ -66,20 +67,20 @@ func (s *Service) Use(texts map[string]string) error {
 }
 
 // known are the records as this node has heard of them. Nobody changes them.
-func (s *Service) known() []*Record { return *s.inForce.Load() }
+func (s *Service) known() []*rolloutspec.Record { return *s.inForce.Load() }
 
 // records are all, with everything that was acknowledged before.
-func (s *Service) records(ctx context.Context) []*Record {
-	records, _ := parseAll(s.Documents.Texts(ctx, Kind)) // the settings tell of what cannot be read
+func (s *Service) records(ctx context.Context) []*rolloutspec.Record {
+	records, _ := parseAll(s.Documents.Texts(ctx, rolloutspec.Kind)) // the settings tell of what cannot be read
 	return records
 }
 
 func notFound(id string) error {
-	return firmware.Errorf(device.ErrNotFound, "rollout %.80s not found: see sluice firmware rollout list", id)
+	return manifest.Errorf(device.ErrNotFound, "rollout %.80s not found: see sluice firmware rollout list", id)
 }
 
-func (s *Service) record(ctx context.Context, id string) (*Record, error) {
-	text := s.Documents.Texts(ctx, Kind)[id]
+func (s *Service) record(ctx context.Context, id string) (*rolloutspec.Record, error) {
+	text := s.Documents.Texts(ctx, rolloutspec.Kind)[id]
 	if text == "" {
 		return nil, notFound(id)
 	}
@@ -87,8 +88,8 @@ func (s *Service) record(ctx context.Context, id string) (*Record, error) {
 }
 
 // change edits a record, perhaps several times, and returns it when that is committed.
-func (s *Service) change(ctx context.Context, id string, edit func(*Record) error) (r *Record, err error) {
-	err = s.Documents.Change(ctx, Kind, id, func(old string) (string, error) {
+func (s *Service) change(ctx context.Context, id string, edit func(*rolloutspec.Record) error) (r *rolloutspec.Record, err error) {
+	err = s.Documents.Change(ctx, rolloutspec.Kind, id, func(old string) (string, error) {
 		if old == "" {
 			return "", notFound(id)
 		}
@@ -108,8 +109,8 @@ func (s *Service) change(ctx context.Context, id string, edit func(*Record) erro
 var errOvertaken = conflict("the rollout was modified concurrently: check its state and retry")
 
 // decide is change, if the record is still the one that was judged.
-func (s *Service) decide(ctx context.Context, judged *Record, edit func(*Record)) (*Record, error) {
-	return s.change(ctx, judged.ID, func(r *Record) error {
+func (s *Service) decide(ctx context.Context, judged *rolloutspec.Record, edit func(*rolloutspec.Record)) (*rolloutspec.Record, error) {
+	return s.change(ctx, judged.ID, func(r *rolloutspec.Record) error {
 		if r.State != judged.State || r.Stage != judged.Stage || r.NoBack != judged.NoBack || r.Fallback != judged.Fallback || !r.Created.Equal(judged.Created) {
 			return errOvertaken
 		}
@@ -119,7 +120,7 @@ func (s *Service) decide(ctx context.Context, judged *Record, edit func(*Record)
 }
 
 // endRollout takes the record into a state in which nothing more is rolled out. report may be nil.
-func endRollout(r *Record, state, reason string, report *watch.Report, now time.Time) {
+func endRollout(r *rolloutspec.Record, state, reason string, report *watch.Report, now time.Time) {
 	r.State, r.Reason, r.Ended, r.Settled = state, reason, now, false
 	if report != nil {
 		r.Census, r.Suspects = report.Census, report.Suspects
@@ -127,22 +128,22 @@ func endRollout(r *Record, state, reason string, report *watch.Report, now time.
 }
 
 // passStage ends the present stage.
-func passStage(r *Record, report *watch.Report, now time.Time) {
+func passStage(r *rolloutspec.Record, report *watch.Report, now time.Time) {
 	if r.Stage == len(r.Stages)-1 {
-		endRollout(r, Completed, "", report, now)
+		endRollout(r, rolloutspec.Completed, "", report, now)
 	} else {
 		r.Stage, r.StageBegan = r.Stage+1, now
 	}
 }
 
 // Artefact is the one that a job of a rollout installs, nil for any other job.
-func (s *Service) Artefact(job string) *firmware.Artefact {
+func (s *Service) Artefact(job string) *manifest.Artefact {
 	a, _ := s.Installs(job)
 	return a
 }
 
 // Installs is Artefact with the attribute in which devices report their version.
-func (s *Service) Installs(job string) (a *firmware.Artefact, attribute string) {
+func (s *Service) Installs(job string) (a *manifest.Artefact, attribute string) {
 	for _, r := range s.known() {
 		if r.ID == job {
 			return s.Library.Known(r.Name()), r.Attribute

@@ -19,14 +19,17 @@ import (
 	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Jobs are those of the cluster. They are implemented by *jobs.Service; every call may be repeated.
 type Jobs interface {
-	Create(ctx context.Context, spec jobs.Spec) (jobs.Job, error)
-	Get(ctx context.Context, id string) (jobs.Job, error)
+	Create(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error)
+	Get(ctx context.Context, id string) (jobspec.Job, error)
 	Advance(ctx context.Context, id string, to int) error
 	Pause(ctx context.Context, id, reason string) error
 	Resume(ctx context.Context, id string) error
@@ -59,7 +62,7 @@ type Deps struct {
 type Service struct {
 	Deps
 	logger  *slog.Logger
-	inForce atomic.Pointer[[]*Record]
+	inForce atomic.Pointer[[]*rolloutspec.Record]
 	wake    chan struct{}
 
 	mu      sync.Mutex
@@ -69,47 +72,47 @@ type Service struct {
 // New returns a service that decides nothing before Run.
 func New(logger *slog.Logger, deps Deps) *Service {
 	s := &Service{Deps: deps, logger: logger, wake: make(chan struct{}, 1), lookout: map[string]*lookout{}}
-	s.inForce.Store(new([]*Record))
+	s.inForce.Store(new([]*rolloutspec.Record))
 	return s
 }
 
 func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
 
 // Start begins a rollout, and returns when its first devices have the job.
-func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
+func (s *Service) Start(ctx context.Context, q rolloutspec.Request) (rolloutspec.Rollout, error) {
 	if err := completePlan(&q.Plan); err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
 	a, err := s.usable(ctx, q.Name())
 	if err == nil && q.Fallback != "" {
 		_, err = s.usable(ctx, q.Model+"/"+q.Fallback)
 	}
 	if err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
-	r := &Record{Plan: q.Plan, State: Running, Created: s.now()}
+	r := &rolloutspec.Record{Plan: q.Plan, State: rolloutspec.Running, Created: s.now()}
 	if r.StageBegan, r.Targets = r.Created, fmt.Sprintf("%.500s", q.Targets.String()); q.Targets.Empty() {
 		r.Targets = "all devices of the model"
 		model := strconv.Quote(q.Model)
 		q.Targets.Where = fmt.Sprintf("attributes.model = %[1]s or fleet.thing_type = %[1]s and not exists attributes.model", model)
 	}
 	if err := s.survey(ctx, r, &q.Targets); err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
 	if earlier, err := s.interrupted(ctx, r); err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	} else if earlier != nil {
 		r = earlier
 	} else if err := s.admit(ctx, r, q.Beside); err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
 	spec := jobSpec(&r.Plan, r.ID, "firmware "+r.Name(), a)
 	spec.Targets, spec.Rate.PerMinute = q.Targets, q.PerMinute
 	spec.Stages, _ = jobStages(&r.Plan) // they were checked
 	if err := spec.Check(); err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
-	err = s.Documents.Change(ctx, Kind, r.ID, func(old string) (string, error) {
+	err = s.Documents.Change(ctx, rolloutspec.Kind, r.ID, func(old string) (string, error) {
 		text, err := json.Marshal(r)
 		if old != "" && old != string(text) {
 			return "", conflict("rollout %s already exists", r.ID)
@@ -117,27 +120,27 @@ func (s *Service) Start(ctx context.Context, q Request) (Rollout, error) {
 		return string(text), err
 	})
 	if err != nil {
-		return Rollout{}, err
+		return rolloutspec.Rollout{}, err
 	}
 	// If this node ends before the job is made, the leader cancels the record.
 	if err = s.tell(ctx, watch.Begin(r.ID, r.Ignore)); err == nil {
 		_, err = s.Jobs.Create(ctx, spec)
 	}
 	if errors.Is(err, device.ErrInvalid) || errors.Is(err, jobs.ErrConflict) {
-		return Rollout{}, errors.Join(err, s.forget(ctx, r.ID))
+		return rolloutspec.Rollout{}, errors.Join(err, s.forget(ctx, r.ID))
 	} else if err != nil {
-		return Rollout{}, fmt.Errorf("rollout %s may have started; repeat the request, and check with sluice firmware rollout show: %w", r.ID, err)
+		return rolloutspec.Rollout{}, fmt.Errorf("rollout %s may have started; repeat the request, and check with sluice firmware rollout show: %w", r.ID, err)
 	}
 	return s.Get(ctx, r.ID)
 }
 
 // interrupted returns the record that the same request has left without a job, as a failover or a resize can. It ignores one
 // that the leader is about to cancel.
-func (s *Service) interrupted(ctx context.Context, r *Record) (*Record, error) {
+func (s *Service) interrupted(ctx context.Context, r *rolloutspec.Record) (*rolloutspec.Record, error) {
 	for _, old := range s.records(ctx) {
 		plan := r.Plan
 		plan.ID = cmp.Or(plan.ID, old.ID)
-		if old.State != Running || r.Created.Sub(old.Created) > startMax/2 || old.Targets != r.Targets || !reflect.DeepEqual(old.Plan, plan) {
+		if old.State != rolloutspec.Running || r.Created.Sub(old.Created) > startMax/2 || old.Targets != r.Targets || !reflect.DeepEqual(old.Plan, plan) {
 			continue
 		}
 		if _, err := s.Jobs.Get(ctx, old.ID); errors.Is(err, device.ErrNotFound) {
@@ -149,7 +152,7 @@ func (s *Service) interrupted(ctx context.Context, r *Record) (*Record, error) {
 	return nil, nil
 }
 
-func (s *Service) usable(ctx context.Context, name string) (*firmware.Artefact, error) {
+func (s *Service) usable(ctx context.Context, name string) (*manifest.Artefact, error) {
 	a, err := s.Library.Find(ctx, name)
 	if err != nil {
 		return nil, err
@@ -158,7 +161,7 @@ func (s *Service) usable(ctx context.Context, name string) (*firmware.Artefact, 
 }
 
 // survey looks at the targets of a new rollout.
-func (s *Service) survey(ctx context.Context, r *Record, set *targets.Set) error {
+func (s *Service) survey(ctx context.Context, r *rolloutspec.Record, set *targets.Set) error {
 	if err := set.Check(); err != nil {
 		return err
 	}
@@ -178,10 +181,10 @@ func (s *Service) survey(ctx context.Context, r *Record, set *targets.Set) error
 }
 
 // admit gives a new rollout its id, and makes room for it.
-func (s *Service) admit(ctx context.Context, r *Record, beside bool) (err error) {
+func (s *Service) admit(ctx context.Context, r *rolloutspec.Record, beside bool) (err error) {
 	records, running := s.records(ctx), 0
 	taken := func(id string) bool {
-		if slices.ContainsFunc(records, func(o *Record) bool { return o.ID == id }) {
+		if slices.ContainsFunc(records, func(o *rolloutspec.Record) bool { return o.ID == id }) {
 			return true
 		}
 		if _, err = s.Jobs.Get(ctx, id); errors.Is(err, device.ErrNotFound) {
@@ -198,7 +201,7 @@ func (s *Service) admit(ctx context.Context, r *Record, beside bool) (err error)
 	if err != nil {
 		return err
 	}
-	var oldest *Record
+	var oldest *rolloutspec.Record
 	for _, o := range records {
 		if !o.Active() {
 			oldest = o
@@ -210,22 +213,22 @@ func (s *Service) admit(ctx context.Context, r *Record, beside bool) (err error)
 		return conflict("limit of %d concurrent rollouts reached: cancel one, or wait", running)
 	}
 	for _, o := range records {
-		if o.State == Halted && o.Name() == r.Name() { // its way back would take in the devices of this one
+		if o.State == rolloutspec.Halted && o.Name() == r.Name() { // its way back would take in the devices of this one
 			if err := s.closeWays(ctx, o, "the version is being rolled out again"); err != nil {
 				return err
 			}
 		}
 	}
-	if len(records) >= RecordsMax {
+	if len(records) >= rolloutspec.RecordsMax {
 		return s.Delete(ctx, oldest.ID)
 	}
 	return nil
 }
 
 // running returns the record of a rollout that is.
-func (s *Service) running(ctx context.Context, id string) (*Record, error) {
+func (s *Service) running(ctx context.Context, id string) (*rolloutspec.Record, error) {
 	r, err := s.record(ctx, id)
-	if err == nil && r.State != Running {
+	if err == nil && r.State != rolloutspec.Running {
 		err = conflict("rollout %s is %s", id, r.State)
 	}
 	return r, err
@@ -249,23 +252,23 @@ func (s *Service) Resume(ctx context.Context, id string) error {
 
 // Advance ends the present stage on the word of an operator.
 func (s *Service) Advance(ctx context.Context, id string) error {
-	return s.order(ctx, id, func(r *Record, report *watch.Report) { passStage(r, report, s.now()) })
+	return s.order(ctx, id, func(r *rolloutspec.Record, report *watch.Report) { passStage(r, report, s.now()) })
 }
 
 // Cancel gives the firmware to no further device, for good. Those that have it keep it.
 func (s *Service) Cancel(ctx context.Context, id string) error {
-	return s.order(ctx, id, func(r *Record, report *watch.Report) {
-		endRollout(r, Canceled, "canceled by an operator", report, s.now())
+	return s.order(ctx, id, func(r *rolloutspec.Record, report *watch.Report) {
+		endRollout(r, rolloutspec.Canceled, "canceled by an operator", report, s.now())
 	})
 }
 
-func (s *Service) order(ctx context.Context, id string, edit func(*Record, *watch.Report)) error {
+func (s *Service) order(ctx context.Context, id string, edit func(*rolloutspec.Record, *watch.Report)) error {
 	r, err := s.running(ctx, id)
 	if err != nil {
 		return err
 	}
 	report := s.lastLook(ctx, r)
-	if r, err = s.decide(ctx, r, func(r *Record) { edit(r, report) }); err != nil {
+	if r, err = s.decide(ctx, r, func(r *rolloutspec.Record) { edit(r, report) }); err != nil {
 		return err
 	}
 	return s.carryOut(ctx, r)
@@ -274,8 +277,8 @@ func (s *Service) order(ctx context.Context, id string, edit func(*Record, *watc
 // lastLookMax is how long the order of an operator waits for a census, which is only for the record.
 const lastLookMax = 2 * time.Second
 
-func (s *Service) lastLook(ctx context.Context, r *Record) *watch.Report {
-	if r.State != Running {
+func (s *Service) lastLook(ctx context.Context, r *rolloutspec.Record) *watch.Report {
+	if r.State != rolloutspec.Running {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastLookMax)
@@ -299,16 +302,16 @@ func (s *Service) RollBack(ctx context.Context, id, fallback string) error {
 		}
 	}
 	for _, later := range s.records(ctx) {
-		if later.Model == r.Model && later.Created.After(cmp.Or(r.Ended, s.now())) && later.State != Halted {
+		if later.Model == r.Model && later.Created.After(cmp.Or(r.Ended, s.now())) && later.State != rolloutspec.Halted {
 			return conflict("a later rollout %s targets the same model, and its devices would also be rolled back: roll it back first, or start a rollout of the old version", later.ID)
 		}
 	}
 	report := s.lastLook(ctx, r)
-	r, err = s.change(ctx, id, func(r *Record) error {
-		if r.State != Halted && r.State != Halting {
+	r, err = s.change(ctx, id, func(r *rolloutspec.Record) error {
+		if r.State != rolloutspec.Halted && r.State != rolloutspec.Halting {
 			r.Reason = "rolled back by an operator"
 		}
-		endRollout(r, Halting, r.Reason, report, s.now())
+		endRollout(r, rolloutspec.Halting, r.Reason, report, s.now())
 		r.NoBack, r.Fallback = false, cmp.Or(fallback, r.Fallback)
 		return nil
 	})
@@ -327,7 +330,7 @@ func (s *Service) Delete(ctx context.Context, id string) error {
 	if r.Active() {
 		return conflict("rollout %s is %s: cancel it or roll it back first", id, r.State)
 	}
-	for _, way := range append(r.Back, Way{Job: id}) {
+	for _, way := range append(r.Back, rolloutspec.Way{Job: id}) {
 		if way.Job == "" {
 			continue
 		}
@@ -342,7 +345,7 @@ func (s *Service) forget(ctx context.Context, id string) error {
 	if err := s.tell(ctx, watch.End(id)); err != nil {
 		return err
 	}
-	return s.Documents.Change(ctx, Kind, id, func(string) (string, error) { return "", nil })
+	return s.Documents.Change(ctx, rolloutspec.Kind, id, func(string) (string, error) { return "", nil })
 }
 
 // Needed says which rollout needs an artefact, "" for none.

@@ -12,8 +12,9 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/firmware/cohort"
-	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 const (
@@ -30,15 +31,15 @@ var (
 )
 
 func invalid(format string, args ...any) error {
-	return firmware.Errorf(device.ErrInvalid, format, args...)
+	return manifest.Errorf(device.ErrInvalid, format, args...)
 }
 
 func conflict(format string, args ...any) error {
-	return firmware.Errorf(firmware.ErrConflict, format, args...)
+	return manifest.Errorf(manifest.ErrConflict, format, args...)
 }
 
 // completePlan fills in the defaults but that of the id, and says what is wrong.
-func completePlan(p *Plan) error {
+func completePlan(p *rolloutspec.Plan) error {
 	if len(p.Stages) == 0 {
 		p.Stages = []string{"10", "10%"}
 	}
@@ -74,8 +75,8 @@ func completePlan(p *Plan) error {
 }
 
 // jobStages are those before all.
-func jobStages(p *Plan) (out []jobs.Stage, err error) {
-	var most jobs.Stage
+func jobStages(p *rolloutspec.Plan) (out []jobspec.Stage, err error) {
+	var most jobspec.Stage
 	for _, text := range p.Stages[:len(p.Stages)-1] {
 		number, percent := strings.CutSuffix(text, "%")
 		n, _ := strconv.ParseFloat(number, 64)
@@ -83,9 +84,9 @@ func jobStages(p *Plan) (out []jobs.Stage, err error) {
 		case !stageForm.MatchString(text) || n == 0 || percent && n >= 100:
 			return nil, invalid("invalid stage %.40q: use a device count, a percentage, or all for the last stage, as in 10,25%%,all", text)
 		case percent && n > most.Percent:
-			most.Percent, out = n, append(out, jobs.Stage{Percent: n})
+			most.Percent, out = n, append(out, jobspec.Stage{Percent: n})
 		case !percent && int(n) > most.Devices:
-			most.Devices, out = int(n), append(out, jobs.Stage{Devices: int(n)})
+			most.Devices, out = int(n), append(out, jobspec.Stage{Devices: int(n)})
 		default:
 			return nil, invalid("stage %s is not larger than an earlier stage: stages are cumulative", text)
 		}
@@ -94,7 +95,7 @@ func jobStages(p *Plan) (out []jobs.Stage, err error) {
 }
 
 // newID makes one of model and version that is not taken.
-func newID(p *Plan, taken func(string) bool) string {
+func newID(p *rolloutspec.Plan, taken func(string) bool) string {
 	base := notInID.ReplaceAllString(p.Model+"-"+p.Version, "-")
 	base = base[:min(len(base), 44)]
 	id := base
@@ -104,7 +105,7 @@ func newID(p *Plan, taken func(string) bool) string {
 	return id
 }
 
-func cohortRules(p *Plan, began time.Time) cohort.Rules {
+func cohortRules(p *rolloutspec.Plan, began time.Time) cohort.Rules {
 	return cohort.Rules{
 		Began: began.UnixMicro(), Watch: p.WatchSeconds * 1e6, Silence: p.SilenceSeconds * 1e6, Timeout: p.TimeoutSeconds * 1e6,
 		Tolerance: *p.TolerancePercent / 100, Failures: *p.FailuresPercent / 100,
@@ -112,9 +113,9 @@ func cohortRules(p *Plan, began time.Time) cohort.Rules {
 }
 
 // jobSpec is one that installs an artefact, and believes only what devices report afterwards.
-func jobSpec(p *Plan, id, description string, a *firmware.Artefact) jobs.Spec {
-	return jobs.Spec{
+func jobSpec(p *rolloutspec.Plan, id, description string, a *manifest.Artefact) jobspec.Spec {
+	return jobspec.Spec{
 		ID: id, Description: description, Document: a.JobDocument(), Owner: "firmware",
-		TimeoutSeconds: p.TimeoutSeconds, Confirm: &jobs.Confirm{Attribute: p.Attribute, Value: a.Version},
+		TimeoutSeconds: p.TimeoutSeconds, Confirm: &jobspec.Confirm{Attribute: p.Attribute, Value: a.Version},
 	}
 }

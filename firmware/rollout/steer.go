@@ -17,8 +17,10 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/firmware/cohort"
 	"github.com/sluice-iot/sluice/device/firmware/watch"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 const (
@@ -67,7 +69,7 @@ func (s *Service) round(ctx context.Context) (pause time.Duration) {
 			continue
 		}
 		every := min(max(time.Duration(r.WatchSeconds)*time.Second/10, lookMin), lookMax)
-		if r.State == Halted {
+		if r.State == rolloutspec.Halted {
 			every = lookHalted
 		}
 		if pause = min(cmp.Or(pause, every), every); !leads {
@@ -98,15 +100,15 @@ func (s *Service) round(ctx context.Context) (pause time.Duration) {
 	return max(pause, min(lookRest*time.Since(began), 4*lookMax))
 }
 
-func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
+func (s *Service) step(ctx context.Context, r *rolloutspec.Record, l *lookout) error {
 	at := s.now()
-	if s.WithheldBefore != nil && r.State == Running && r.Created.UnixMicro() < s.WithheldBefore() {
+	if s.WithheldBefore != nil && r.State == rolloutspec.Running && r.Created.UnixMicro() < s.WithheldBefore() {
 		l.since = time.Time{} // a halt would send devices back to earlier firmware
 		return nil
 	}
-	if r.State == Halted {
+	if r.State == rolloutspec.Halted {
 		return s.settle(ctx, r, at)
-	} else if r.State != Running {
+	} else if r.State != rolloutspec.Running {
 		return s.carryOut(ctx, r)
 	}
 	job, err := s.Jobs.Get(ctx, r.ID)
@@ -114,15 +116,15 @@ func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
 	case errors.Is(err, device.ErrNotFound) && at.Sub(r.Created) < startMax:
 		return nil
 	case errors.Is(err, device.ErrNotFound):
-		return s.conclude(ctx, r, "cancel-rollout", func(r *Record) {
-			endRollout(r, Canceled, "its job was never created or has been deleted: start the rollout again", nil, at)
+		return s.conclude(ctx, r, "cancel-rollout", func(r *rolloutspec.Record) {
+			endRollout(r, rolloutspec.Canceled, "its job was never created or has been deleted: start the rollout again", nil, at)
 		})
 	case err != nil:
 		return err
 	case job.Status == jobs.Canceled || job.Status == jobs.Deleting:
-		return s.conclude(ctx, r, "cancel-rollout", func(r *Record) { endRollout(r, Canceled, "its job was canceled", nil, at) })
+		return s.conclude(ctx, r, "cancel-rollout", func(r *rolloutspec.Record) { endRollout(r, rolloutspec.Canceled, "its job was canceled", nil, at) })
 	case job.Stage > r.Stage && r.Stage < len(r.Stages)-1: // an operator has advanced the job itself
-		return s.conclude(ctx, r, "advance-rollout", func(r *Record) { r.Stage++ })
+		return s.conclude(ctx, r, "advance-rollout", func(r *rolloutspec.Record) { r.Stage++ })
 	case job.Stage < r.Stage && job.Status != jobs.Completed:
 		return s.carryOut(ctx, r)
 	}
@@ -141,17 +143,17 @@ func (s *Service) step(ctx context.Context, r *Record, l *lookout) error {
 	case v.Outcome == cohort.Halt && v.Silence && at.Sub(l.since) < time.Duration(r.SilenceSeconds)*time.Second:
 		// Devices that could not reach the cluster get as much time as for a restart.
 	case v.Outcome == cohort.Halt:
-		return s.conclude(ctx, r, "halt-rollout", func(r *Record) { endRollout(r, Halting, v.Reason, report, at) })
+		return s.conclude(ctx, r, "halt-rollout", func(r *rolloutspec.Record) { endRollout(r, rolloutspec.Halting, v.Reason, report, at) })
 	case v.Outcome == cohort.Doubt:
 		l.trouble = v.Reason
 	case v.Outcome == cohort.Pass && !r.WaitsForOperator():
-		return s.conclude(ctx, r, "advance-rollout", func(r *Record) { passStage(r, report, at) })
+		return s.conclude(ctx, r, "advance-rollout", func(r *rolloutspec.Record) { passStage(r, report, at) })
 	}
 	return nil
 }
 
 // judge says what a running rollout should do.
-func (s *Service) judge(r *Record, job *jobs.Job, report *watch.Report) cohort.Verdict {
+func (s *Service) judge(r *rolloutspec.Record, job *jobspec.Job, report *watch.Report) cohort.Verdict {
 	if a := s.Library.Known(r.Name()); a != nil && a.Trusted() != nil {
 		return cohort.Verdict{Outcome: cohort.Halt, Reason: "the key that signed the firmware is no longer trusted"}
 	}
@@ -169,7 +171,7 @@ func (s *Service) judge(r *Record, job *jobs.Job, report *watch.Report) cohort.V
 }
 
 // conclude commits a decision of this node, says so, and acts on it.
-func (s *Service) conclude(ctx context.Context, judged *Record, action string, edit func(*Record)) error {
+func (s *Service) conclude(ctx context.Context, judged *rolloutspec.Record, action string, edit func(*rolloutspec.Record)) error {
 	r, err := s.decide(ctx, judged, edit)
 	if err != nil {
 		return err
@@ -190,13 +192,13 @@ func done(err error) error {
 }
 
 // carryOut makes jobs and shards follow a record. It may be repeated, by several nodes at once.
-func (s *Service) carryOut(ctx context.Context, r *Record) (err error) {
+func (s *Service) carryOut(ctx context.Context, r *rolloutspec.Record) (err error) {
 	switch r.State {
-	case Running:
+	case rolloutspec.Running:
 		return done(s.Jobs.Advance(ctx, r.ID, r.Stage))
-	case Canceled:
+	case rolloutspec.Canceled:
 		err = done(s.Jobs.Cancel(ctx, r.ID, "its rollout was canceled", false))
-	case Halting:
+	case rolloutspec.Halting:
 		err = s.takeBack(ctx, r)
 	}
 	if err == nil {
@@ -205,9 +207,9 @@ func (s *Service) carryOut(ctx context.Context, r *Record) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = s.decide(ctx, r, func(r *Record) {
-		if r.Settled = r.State != Halting; r.State == Halting {
-			r.State = Halted
+	_, err = s.decide(ctx, r, func(r *rolloutspec.Record) {
+		if r.Settled = r.State != rolloutspec.Halting; r.State == rolloutspec.Halting {
+			r.State = rolloutspec.Halted
 		}
 	})
 	if errors.Is(err, errOvertaken) {
@@ -217,7 +219,7 @@ func (s *Service) carryOut(ctx context.Context, r *Record) (err error) {
 }
 
 // takeBack stops the job of a rollout, and makes one for each version that its devices ran before.
-func (s *Service) takeBack(ctx context.Context, r *Record) error {
+func (s *Service) takeBack(ctx context.Context, r *rolloutspec.Record) error {
 	if err := done(s.Jobs.Cancel(ctx, r.ID, "its rollout was halted", true)); err != nil || r.NoBack {
 		return err
 	}
@@ -226,7 +228,7 @@ func (s *Service) takeBack(ctx context.Context, r *Record) error {
 		return err
 	}
 	// The record comes first: it tells clients of hawkBit what these jobs are, and a successor makes the same ones.
-	if r, err = s.decide(ctx, r, func(r *Record) { s.findWays(r, report.Touched) }); errors.Is(err, errOvertaken) {
+	if r, err = s.decide(ctx, r, func(r *rolloutspec.Record) { s.findWays(r, report.Touched) }); errors.Is(err, errOvertaken) {
 		return nil
 	} else if err != nil {
 		return err
@@ -238,7 +240,7 @@ func (s *Service) takeBack(ctx context.Context, r *Record) error {
 		}
 		spec := jobSpec(&r.Plan, way.Job, fmt.Sprintf("rollback from firmware %s to %s", r.Name(), way.To), a)
 		// A device may install without a word, and show it only after the halt.
-		spec.After, spec.Continuous, spec.Retries.All = &jobs.After{Job: r.ID, Before: &way.From}, true, backRetries
+		spec.After, spec.Continuous, spec.Retries.All = &jobspec.After{Job: r.ID, Before: &way.From}, true, backRetries
 		if _, err := s.Jobs.Create(ctx, spec); err != nil && !errors.Is(err, jobs.ErrExists) {
 			return fmt.Errorf("create rollback job for %s: %w", way.To, err)
 		}
@@ -247,7 +249,7 @@ func (s *Service) takeBack(ctx context.Context, r *Record) error {
 }
 
 // settle ends the jobs that lead back, once nobody is on the way and nobody can still be installing the bad version.
-func (s *Service) settle(ctx context.Context, r *Record, at time.Time) error {
+func (s *Service) settle(ctx context.Context, r *rolloutspec.Record, at time.Time) error {
 	for _, way := range r.Back {
 		if way.Job == "" {
 			continue
@@ -261,11 +263,11 @@ func (s *Service) settle(ctx context.Context, r *Record, at time.Time) error {
 	if err := s.closeWays(ctx, r, "no device rollbacks are pending"); err != nil {
 		return err
 	}
-	_, err := s.decide(ctx, r, func(r *Record) { r.Settled = true })
+	_, err := s.decide(ctx, r, func(r *rolloutspec.Record) { r.Settled = true })
 	return err
 }
 
-func (s *Service) closeWays(ctx context.Context, r *Record, reason string) error {
+func (s *Service) closeWays(ctx context.Context, r *rolloutspec.Record, reason string) error {
 	for _, way := range r.Back {
 		if way.Job == "" {
 			continue
@@ -278,13 +280,13 @@ func (s *Service) closeWays(ctx context.Context, r *Record, reason string) error
 }
 
 // findWays chooses, for each version that has no way back yet, its own artefact or else the fallback.
-func (s *Service) findWays(r *Record, touched map[string]int) {
-	r.Back = slices.DeleteFunc(r.Back, func(w Way) bool { return w.Job == "" })
+func (s *Service) findWays(r *rolloutspec.Record, touched map[string]int) {
+	r.Back = slices.DeleteFunc(r.Back, func(w rolloutspec.Way) bool { return w.Job == "" })
 	for _, from := range slices.Sorted(maps.Keys(touched)) {
-		if slices.ContainsFunc(r.Back, func(w Way) bool { return w.From == from }) {
+		if slices.ContainsFunc(r.Back, func(w rolloutspec.Way) bool { return w.From == from }) {
 			continue
 		}
-		way := Way{From: from, Devices: touched[from]}
+		way := rolloutspec.Way{From: from, Devices: touched[from]}
 		for _, to := range []string{from, r.Fallback} {
 			if a := s.Library.Known(r.Model + "/" + to); a != nil && a.Trusted() == nil && from != watch.Others {
 				sum := sha256.Sum256([]byte(r.Created.String() + from))
@@ -296,7 +298,7 @@ func (s *Service) findWays(r *Record, touched map[string]int) {
 			r.Back = append(r.Back, way)
 		}
 	}
-	slices.SortFunc(r.Back, func(a, b Way) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(r.Back, func(a, b rolloutspec.Way) int { return cmp.Compare(a.From, b.From) })
 }
 
 const (
@@ -320,10 +322,10 @@ func (s *Service) AlarmDetails(at time.Time) (out []alarm.Alarm) {
 				out = append(out, alarm.Newf(alarm.RolloutStalled, "rollout/"+r.ID,
 					"cannot monitor or advance rollout %s: %s", r.ID, l.trouble))
 			}
-		case l != nil && l.trouble != "" && r.State == Running:
+		case l != nil && l.trouble != "" && r.State == rolloutspec.Running:
 			out = append(out, alarm.Newf(alarm.RolloutStalled, "rollout/"+r.ID,
 				"rollout %[1]s is held: %s: continue with sluice firmware rollout advance %[1]s, or revert with rollback", r.ID, l.trouble))
-		case (r.State == Halted || r.State == Halting) && at.Sub(r.Ended) < haltedFor:
+		case (r.State == rolloutspec.Halted || r.State == rolloutspec.Halting) && at.Sub(r.Ended) < haltedFor:
 			out = append(out, alarm.Newf(alarm.RolloutHalted, "rollout/"+r.ID,
 				"rollout %[1]s was halted: %s: see sluice firmware rollout show %[1]s", r.ID, r.Reason))
 		}

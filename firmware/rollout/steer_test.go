@@ -17,8 +17,11 @@ import (
 	"github.com/sluice-iot/sluice/device/firmware/watch"
 	"github.com/sluice-iot/sluice/firmware"
 	"github.com/sluice-iot/sluice/firmware/blob"
+	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -28,7 +31,7 @@ type world struct {
 	Jobs
 	library *firmware.Library
 	records map[string]string
-	jobs    map[string]*jobs.Job
+	jobs    map[string]*jobspec.Job
 	report  watch.Report
 	clock   time.Time
 	left    int
@@ -58,16 +61,16 @@ func (w *world) Change(_ context.Context, _, name string, edit func(string) (str
 	})
 }
 
-func (w *world) Get(_ context.Context, id string) (jobs.Job, error) {
+func (w *world) Get(_ context.Context, id string) (jobspec.Job, error) {
 	if w.jobs[id] == nil {
-		return jobs.Job{}, device.ErrNotFound
+		return jobspec.Job{}, device.ErrNotFound
 	}
 	return *w.jobs[id], w.do(func() error { return nil })
 }
 
-func (w *world) Create(_ context.Context, spec jobs.Spec) (jobs.Job, error) {
-	return jobs.Job{}, w.do(func() error {
-		w.jobs[spec.ID] = &jobs.Job{Spec: spec, Status: jobs.InProgress, StageReleased: true}
+func (w *world) Create(_ context.Context, spec jobspec.Spec) (jobspec.Job, error) {
+	return jobspec.Job{}, w.do(func() error {
+		w.jobs[spec.ID] = &jobspec.Job{Spec: spec, Status: jobs.InProgress, StageReleased: true}
 		return spec.Check()
 	})
 }
@@ -91,22 +94,22 @@ func (w *world) Query(context.Context, telemetry.ShardID, device.Kind, []byte) (
 
 // newWorld has a rollout of lamp/2 to devices that ran 1, or something that is not there.
 func newWorld(t *testing.T, fresh cohort.Cohort) *world {
-	w := &world{records: map[string]string{}, jobs: map[string]*jobs.Job{}, clock: time.Unix(1e9, 0), left: 1 << 30}
+	w := &world{records: map[string]string{}, jobs: map[string]*jobspec.Job{}, clock: time.Unix(1e9, 0), left: 1 << 30}
 	files, _ := blob.New(slog.New(slog.DiscardHandler), blob.Config{Dir: "fw"}, vfs.NewMem(), nil, nil)
 	w.library = firmware.NewLibrary(firmware.Config{}, nil, files)
 	private, public, _ := firmware.NewKey()
 	key, _ := firmware.ParsePrivateKey(private)
 	texts := map[string]string{}
 	for _, version := range []string{"1", "2"} {
-		m := firmware.Manifest{Model: "lamp", Version: version}
-		text, _ := json.Marshal(firmware.Artefact{Manifest: m, Signature: m.Sign(key)})
+		m := manifest.Manifest{Model: "lamp", Version: version}
+		text, _ := json.Marshal(manifest.Artefact{Manifest: m, Signature: m.Sign(key)})
 		texts[m.Name()] = string(text)
 	}
 	w.library.UseKeys(map[string]string{"k": string(public)})
 	w.library.UseArtefacts(texts)
 	w.report = watch.Report{Devices: 100, Touched: map[string]int{"1": 9, "0": 1},
 		Census: cohort.Census{Fresh: fresh, Control: cohort.Cohort{Devices: 90}, Told: 10, Proven: 10 - fresh.Silent}}
-	if _, err := w.node().Start(t.Context(), Request{Plan: Plan{Model: "lamp", Version: "2"}}); err != nil {
+	if _, err := w.node().Start(t.Context(), rolloutspec.Request{Plan: rolloutspec.Plan{Model: "lamp", Version: "2"}}); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -118,7 +121,7 @@ func (w *world) node() *Service {
 }
 
 // run lets a node decide, once in five seconds.
-func (w *world) run(t *testing.T, s *Service, rounds int) *Record {
+func (w *world) run(t *testing.T, s *Service, rounds int) *rolloutspec.Record {
 	for range rounds {
 		w.clock = w.clock.Add(lookMax)
 		s.Use(w.records)
@@ -135,7 +138,7 @@ func TestASuccessorFinishesAHaltFromEveryPoint(t *testing.T) {
 		w.run(t, w.node(), 1)
 		survived, w.left = w.left > 0, 1<<30
 		r := w.run(t, w.node(), 2)
-		if r.State != Halted || len(w.jobs) != 2 || w.jobs["lamp-2"].Status != jobs.Canceled || w.jobs["lamp-2"].Stage != 0 || len(r.Back) != 2 || r.Back[0].Job != "" {
+		if r.State != rolloutspec.Halted || len(w.jobs) != 2 || w.jobs["lamp-2"].Status != jobs.Canceled || w.jobs["lamp-2"].Stage != 0 || len(r.Back) != 2 || r.Back[0].Job != "" {
 			t.Fatalf("death at operation %d: %+v, jobs %v", dies, r, w.jobs)
 		}
 		if back := w.jobs[r.Back[1].Job]; back.Confirm.Value != "1" || *back.After.Before != "1" {
@@ -165,10 +168,10 @@ func TestSilenceCountsOnlyWhileTheClusterHasListened(t *testing.T) {
 		t.Errorf("during the outage: %q", got)
 	}
 	w.left = 1 << 30
-	if r := w.run(t, s, 50); r.State != Running || r.Stage != 0 {
+	if r := w.run(t, s, 50); r.State != rolloutspec.Running || r.Stage != 0 {
 		t.Errorf("250 s after an outage: %s at stage %d", r.State, r.Stage)
 	}
-	if r := w.run(t, s, 20); r.State != Halted {
+	if r := w.run(t, s, 20); r.State != rolloutspec.Halted {
 		t.Errorf("350 s after it: %s", r.State)
 	}
 }
@@ -177,7 +180,7 @@ func TestAHaltedRolloutComesToRest(t *testing.T) {
 	w := newWorld(t, cohort.Cohort{Devices: 10})
 	s := w.node()
 	w.library.UseKeys(nil)
-	if r := w.run(t, s, 1); r.State != Halted || !strings.Contains(r.Reason, "no longer trusted") {
+	if r := w.run(t, s, 1); r.State != rolloutspec.Halted || !strings.Contains(r.Reason, "no longer trusted") {
 		t.Fatalf("without its key: %+v", r)
 	}
 	w = newWorld(t, cohort.Cohort{Devices: 10, Anomalous: 10})
@@ -198,7 +201,7 @@ func TestStages(t *testing.T) {
 		"all": "[]", "100%": "[]", "5,0.5%,25%": "[{5 0} {0 0.5} {0 25}]", "1,all": "[{1 0}]",
 		"all,5": "use a device count", "0": "use a device count", "-1": "use a device count", "1.5": "use a device count", "101%": "use a device count", "5,5": "not larger", "NaN%": "use a device count",
 	} {
-		p := Plan{Stages: strings.Split(text, ",")}
+		p := rolloutspec.Plan{Stages: strings.Split(text, ",")}
 		err := completePlan(&p)
 		stages, _ := jobStages(&p)
 		if got := fmt.Sprint(stages, err); !strings.Contains(got, want) || (err == nil) != (want[0] == '[') {
@@ -210,7 +213,7 @@ func TestStages(t *testing.T) {
 func TestARepeatedStartCompletesAnInterruptedOne(t *testing.T) {
 	for _, id := range []string{"", "lamp-2"} {
 		for dies, survived := 1, false; !survived; dies++ {
-			w, request := newWorld(t, cohort.Cohort{}), Request{Plan: Plan{ID: id, Model: "lamp", Version: "2"}}
+			w, request := newWorld(t, cohort.Cohort{}), rolloutspec.Request{Plan: rolloutspec.Plan{ID: id, Model: "lamp", Version: "2"}}
 			clear(w.records)
 			clear(w.jobs)
 			w.left = dies

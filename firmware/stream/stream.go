@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/awsiot"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -44,14 +45,14 @@ func Serve(aws *awsiot.Service, library *firmware.Library) {
 	for _, operation := range []string{"describe", "get"} {
 		aws.Handle(prefix+operation+"/{format}", func(ctx context.Context, r *awsiot.Request) error {
 			base := fmt.Sprintf("$aws/things/%s/streams/%s/", r.Value("thing"), r.Value("stream"))
-			return answer(ctx, library, func() (*firmware.Artefact, *rejection) { return find(ctx, library, r) }, operation, r.Value("format"), r.Payload, func(topic string, payload []byte) { r.Send(base+topic, payload) })
+			return answer(ctx, library, func() (*manifest.Artefact, *rejection) { return find(ctx, library, r) }, operation, r.Value("format"), r.Payload, func(topic string, payload []byte) { r.Send(base+topic, payload) })
 		})
 	}
 }
 
 // find returns the artefact of a stream if the thing in the topic may have it. The broker has checked that the client may
 // act for that thing. A stream of another device looks like one that does not exist.
-func find(ctx context.Context, library *firmware.Library, r *awsiot.Request) (*firmware.Artefact, *rejection) {
+func find(ctx context.Context, library *firmware.Library, r *awsiot.Request) (*manifest.Artefact, *rejection) {
 	thing, stream := r.Value("thing"), r.Value("stream")
 	if a := library.Stream(stream); a != nil && telemetry.ValidDeviceID(thing) {
 		c := &r.Client
@@ -66,7 +67,7 @@ func find(ctx context.Context, library *firmware.Library, r *awsiot.Request) (*f
 }
 
 // answer sends the messages that answer a request, on topics below that of the stream.
-func answer(ctx context.Context, library *firmware.Library, lookup func() (*firmware.Artefact, *rejection), operation, formatName string, payload []byte, send func(topic string, payload []byte)) (err error) {
+func answer(ctx context.Context, library *firmware.Library, lookup func() (*manifest.Artefact, *rejection), operation, formatName string, payload []byte, send func(topic string, payload []byte)) (err error) {
 	f, known := formats[formatName]
 	say := func(topic string, message any) {
 		var b []byte
@@ -80,7 +81,7 @@ func answer(ctx context.Context, library *firmware.Library, lookup func() (*firm
 		return err
 	}
 	q, no := parse(f, payload)
-	var a *firmware.Artefact
+	var a *manifest.Artefact
 	if no == nil {
 		a, no = lookup()
 	}
@@ -98,7 +99,7 @@ func answer(ctx context.Context, library *firmware.Library, lookup func() (*firm
 	return err
 }
 
-func sendBlocks(ctx context.Context, library *firmware.Library, a *firmware.Artefact, q *request, say func(string, any)) *rejection {
+func sendBlocks(ctx context.Context, library *firmware.Library, a *manifest.Artefact, q *request, say func(string, any)) *rejection {
 	list, no := q.blocks(a.Size)
 	if no != nil {
 		return no

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/shard"
@@ -106,12 +107,12 @@ func (c *Control) Run(ctx context.Context, shards Shards, others Others) {
 		s := c.Step(time.Now(), backlog.Sample{
 			Log: u.InUse + waiting.Spilled, Free: free, Waiting: waiting.Bytes, Messages: waiting.Messages,
 		})
-		shards.Press(shard.Pressure{Short: s.Level != backlog.OK, Refusing: s.Level == backlog.Refuse, Budget: s.Budget})
-		c.log.Press(s.Level != backlog.OK)
+		shards.Press(shard.Pressure{Short: s.Level != fill.OK, Refusing: s.Level == fill.Refuse, Budget: s.Budget})
+		c.log.Press(s.Level != fill.OK)
 		if s.Level != before {
-			text := map[backlog.Level]string{
-				backlog.OK: "the log has free space again", backlog.Alarm: "the log uses 80 % or more of its disk budget",
-				backlog.Refuse: "the log uses 90 % of its disk budget: rejecting telemetry",
+			text := map[fill.Level]string{
+				fill.OK: "the log has free space again", fill.Alarm: "the log uses 80 % or more of its disk budget",
+				fill.Refuse: "the log uses 90 % of its disk budget: rejecting telemetry",
 			}[s.Level]
 			c.logger.Warn(text, "bytes", s.Used, "budget", s.Budget, "backlog_messages", s.Messages)
 			before = s.Level
@@ -246,7 +247,7 @@ func (c *Control) AlarmDetails() (out []alarm.Alarm) {
 			what = "; rejecting telemetry until then"
 		}
 		out = append(out, alarm.New(alarm.DiskFull, "", why+what))
-	} else if c.free() >= 0 && room < segmentsNear*c.cfg.SegmentBytes && c.State().Level == backlog.OK {
+	} else if c.free() >= 0 && room < segmentsNear*c.cfg.SegmentBytes && c.State().Level == fill.OK {
 		out = append(out, alarm.Newf(alarm.DiskFilling, "",
 			"its disk is nearly full, with space for %d MiB of log: free some space or enlarge the disk", room>>20))
 	} else if inodes >= 0 && inodes < inodesNear {

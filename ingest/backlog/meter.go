@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 )
 
 // Shares of the budget where a level begins and where it ends.
@@ -56,7 +58,7 @@ type Meter struct {
 
 	mu    sync.Mutex
 	past  []point // of the last Window, oldest first
-	state State
+	state fill.State
 }
 
 type point struct {
@@ -69,11 +71,11 @@ func New(reg prometheus.Registerer, cfg Config) (*Meter, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("backlog: %w", err)
 	}
-	return &Meter{cfg: cfg, m: newMetrics(reg), state: State{Level: OK, HoursLeft: -1}}, nil
+	return &Meter{cfg: cfg, m: newMetrics(reg), state: fill.State{Level: fill.OK, HoursLeft: -1}}, nil
 }
 
 // State is what the latest Step returned.
-func (m *Meter) State() State {
+func (m *Meter) State() fill.State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state
@@ -83,17 +85,17 @@ func (m *Meter) State() State {
 func (m *Meter) Refusing() bool { return m.refusing.Load() }
 
 // Step takes one more sample in.
-func (m *Meter) Step(now time.Time, s Sample) State {
+func (m *Meter) Step(now time.Time, s Sample) fill.State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	next := State{Used: s.Log, Budget: m.budget(s), Waiting: s.Waiting, Messages: s.Messages, Rate: m.growth(now, s.Waiting), HoursLeft: -1}
+	next := fill.State{Used: s.Log, Budget: m.budget(s), Waiting: s.Waiting, Messages: s.Messages, Rate: m.growth(now, s.Waiting), HoursLeft: -1}
 	next.Level = level(m.state.Level, next.Share(), next.Budget > 0)
 	if next.Rate > 0 && next.Budget > 0 {
 		left := max(0, refuseFrom*float64(next.Budget)-float64(next.Used))
 		next.HoursLeft = left / next.Rate / time.Hour.Seconds()
 	}
 	m.state = next
-	m.refusing.Store(next.Level == Refuse)
+	m.refusing.Store(next.Level == fill.Refuse)
 	m.m.set(&next)
 	return next
 }
@@ -123,16 +125,16 @@ func (m *Meter) growth(now time.Time, waiting int64) float64 {
 	return math.Max(0, float64(waiting-first.waiting)/d.Seconds())
 }
 
-func level(now Level, share float64, known bool) Level {
+func level(now fill.Level, share float64, known bool) fill.Level {
 	switch {
 	case !known:
-		return OK
-	case share >= refuseFrom, now == Refuse && share >= refuseBelow:
-		return Refuse
-	case share >= alarmFrom, now != OK && share >= alarmBelow:
-		return Alarm
+		return fill.OK
+	case share >= refuseFrom, now == fill.Refuse && share >= refuseBelow:
+		return fill.Refuse
+	case share >= alarmFrom, now != fill.OK && share >= alarmBelow:
+		return fill.Alarm
 	}
-	return OK
+	return fill.OK
 }
 
 type metrics struct{ used, budget, waiting, messages, left, refusing prometheus.Gauge }
@@ -152,7 +154,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 }
 
-func (m *metrics) set(s *State) {
+func (m *metrics) set(s *fill.State) {
 	m.used.Set(float64(s.Used))
 	m.budget.Set(float64(s.Budget))
 	m.waiting.Set(float64(s.Waiting))
@@ -163,7 +165,7 @@ func (m *metrics) set(s *State) {
 	}
 	m.left.Set(left)
 	refusing := 0.0
-	if s.Level == Refuse {
+	if s.Level == fill.Refuse {
 		refusing = 1
 	}
 	m.refusing.Set(refusing)

@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 )
 
 func meter(t *testing.T, cfg Config) *Meter {
@@ -22,10 +24,10 @@ func TestLevelsFollowTheFillAndDoNotFlap(t *testing.T) {
 	m := meter(t, Config{BytesMax: 1000, Window: time.Minute})
 	for i, c := range []struct {
 		log  int64
-		want Level
-	}{{100, OK}, {799, OK}, {800, Alarm}, {790, Alarm}, {899, Alarm}, {900, Refuse}, {881, Refuse}, {879, Alarm}, {895, Alarm}, {1200, Refuse}, {779, OK}, {785, OK}} {
+		want fill.Level
+	}{{100, fill.OK}, {799, fill.OK}, {800, fill.Alarm}, {790, fill.Alarm}, {899, fill.Alarm}, {900, fill.Refuse}, {881, fill.Refuse}, {879, fill.Alarm}, {895, fill.Alarm}, {1200, fill.Refuse}, {779, fill.OK}, {785, fill.OK}} {
 		s := m.Step(t0.Add(time.Duration(i)*time.Second), Sample{Log: c.log, Free: 1 << 40})
-		if s.Level != c.want || m.Refusing() != (c.want == Refuse) {
+		if s.Level != c.want || m.Refusing() != (c.want == fill.Refuse) {
 			t.Errorf("step %d: %d of 1000 bytes give %s, want %s", i, c.log, s.Level, c.want)
 		}
 	}
@@ -35,14 +37,14 @@ func TestLevelsFollowTheFillAndDoNotFlap(t *testing.T) {
 func TestFullFileSystemCountsWhateverTheLimit(t *testing.T) {
 	for name, c := range map[string]struct {
 		max, log, free, budget int64
-		want                   Level
+		want                   fill.Level
 	}{
-		"no limit":              {0, 100, 900, 1000, OK},
-		"no limit, disk filled": {0, 100, 10, 110, Refuse},
-		"limit":                 {200, 100, 900, 200, OK},
-		"limit, disk filled":    {200, 100, 20, 120, Alarm},
-		"nothing is known":      {0, 100, -1, 0, OK},
-		"limit, disk not known": {110, 100, -1, 110, Refuse},
+		"no limit":              {0, 100, 900, 1000, fill.OK},
+		"no limit, disk filled": {0, 100, 10, 110, fill.Refuse},
+		"limit":                 {200, 100, 900, 200, fill.OK},
+		"limit, disk filled":    {200, 100, 20, 120, fill.Alarm},
+		"nothing is known":      {0, 100, -1, 0, fill.OK},
+		"limit, disk not known": {110, 100, -1, 110, fill.Refuse},
 	} {
 		m := meter(t, Config{BytesMax: c.max, Window: time.Minute})
 		if s := m.Step(t0, Sample{Log: c.log, Free: c.free}); s.Budget != c.budget || s.Level != c.want {
@@ -53,7 +55,7 @@ func TestFullFileSystemCountsWhateverTheLimit(t *testing.T) {
 
 func TestHoursLeftAtThePresentRate(t *testing.T) {
 	m := meter(t, Config{BytesMax: 100 << 30, Window: time.Minute})
-	var s State
+	var s fill.State
 	for i := range 120 { // 10 MiB/s
 		s = m.Step(t0.Add(time.Duration(i)*time.Second), Sample{Log: 10 << 30, Free: 1 << 50, Waiting: int64(i) * 10 << 20})
 	}

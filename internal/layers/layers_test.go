@@ -22,10 +22,10 @@ const (
 // graph maps each package directory to its imports. Those of this module are directories, too.
 type graph map[string][]string
 
-// readGraph reads all files except tests, regardless of build tags. It omits deprecated forwarders.
+// readGraph reads all files except tests, regardless of build tags.
 func readGraph(t *testing.T) graph {
 	t.Helper()
-	g, forwarders := graph{}, map[string]bool{}
+	g := graph{}
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -37,14 +37,11 @@ func readGraph(t *testing.T) graph {
 		case !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), root+name, nil, parser.ImportsOnly|parser.ParseComments)
+		file, err := parser.ParseFile(token.NewFileSet(), root+name, nil, parser.ImportsOnly)
 		if err != nil {
 			return err
 		}
 		dir := path.Dir(name)
-		if strings.Contains(file.Doc.Text(), "\nDeprecated:") {
-			forwarders[dir] = true
-		}
 		imports := g[dir]
 		for _, spec := range file.Imports {
 			// The first element of a standard library path has no dot.
@@ -59,7 +56,6 @@ func readGraph(t *testing.T) graph {
 	if err != nil {
 		t.Fatal(err)
 	}
-	maps.DeleteFunc(g, func(dir string, _ []string) bool { return forwarders[dir] })
 	return g
 }
 
@@ -90,11 +86,7 @@ func (g graph) violations(layers []string) (found []string) {
 			found = append(found, pkg+" is in no layer")
 		}
 		for _, imported := range g[pkg] {
-			switch _, current := g[imported]; {
-			case external(imported):
-			case !current:
-				found = append(found, fmt.Sprintf("%s imports the forwarder %s", pkg, imported))
-			case index(layers, imported) < index(layers, pkg):
+			if !external(imported) && index(layers, imported) < index(layers, pkg) {
 				found = append(found, fmt.Sprintf("%s imports %s from a higher layer", pkg, imported))
 			}
 		}
@@ -124,10 +116,10 @@ func TestImportsFollowLayers(t *testing.T) {
 }
 
 func TestViolationsAreReported(t *testing.T) {
-	g := graph{"shard": {"cluster/meta", "session"}, "cluster/meta": {"shard"}, "internal/lib/clock": {"shard"}, "shardy": nil}
+	g := graph{"shard": {"cluster/meta"}, "cluster/meta": {"shard"}, "internal/lib/clock": {"shard"}, "shardy": nil}
 	want := []string{
 		"cluster/meta imports shard from a higher layer", "internal/lib/clock imports shard from a higher layer",
-		"shard imports the forwarder session", "shardy is in no layer",
+		"shardy is in no layer",
 	}
 	if got := g.violations(readLayers(t)); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

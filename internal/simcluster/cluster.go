@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -120,14 +120,14 @@ func (c *Cluster) initialize(ctx context.Context, cl *client.Client) error {
 	}
 	alive := 0
 	for _, n := range status.Nodes {
-		if n.State == api.NodeAlive {
+		if n.State == v1.NodeAlive {
 			alive++
 		}
 	}
 	if alive < c.cfg.Nodes {
 		return fmt.Errorf("%d of %d nodes are alive", alive, c.cfg.Nodes)
 	}
-	_, err = cl.Init(ctx, api.InitRequest{Shards: c.cfg.Shards})
+	_, err = cl.Init(ctx, v1.InitRequest{Shards: c.cfg.Shards})
 	return err
 }
 

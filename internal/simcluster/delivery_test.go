@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -267,7 +267,7 @@ func TestAlarmNamesTheSessionAfterASecondFault(t *testing.T) {
 	})
 }
 
-func (c *Cluster) status() (status api.Status) {
+func (c *Cluster) status() (status v1.Status) {
 	c.Must("the status is read", func() error {
 		return c.AskAny(func(ctx context.Context, cl *client.Client) (err error) {
 			status, err = cl.Status(ctx)
@@ -281,7 +281,7 @@ func (c *Cluster) status() (status api.Status) {
 func (c *Cluster) replicas() (out [][]*Node) {
 	for _, shard := range c.status().Shards {
 		out = append(out, slices.DeleteFunc(c.Nodes(), func(n *Node) bool {
-			return !slices.ContainsFunc(shard.Replicas, func(r api.Replica) bool { return r.Node == n.id })
+			return !slices.ContainsFunc(shard.Replicas, func(r v1.Replica) bool { return r.Node == n.id })
 		}))
 	}
 	return out

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
@@ -295,7 +295,7 @@ func (w *Cluster) leave(n *Node) {
 	n.mu.Unlock()
 	w.Eventually("evict "+string(n.id), simChurn, others(func(ctx context.Context, cl *client.Client) error {
 		err := cl.Evict(ctx, n.id)
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			return nil // an attempt without an answer has done it
 		}
 		return err
@@ -362,7 +362,7 @@ func (w *Cluster) whole(ok func(holds map[string]int) bool) error {
 			for _, r := range sh.Replicas {
 				holds[string(r.Node)]++
 			}
-			if sh.Leader == "" || len(sh.Replicas) != 3 || slices.ContainsFunc(sh.Replicas, func(r api.Replica) bool { return r.Role == api.RoleNonvoter }) {
+			if sh.Leader == "" || len(sh.Replicas) != 3 || slices.ContainsFunc(sh.Replicas, func(r v1.Replica) bool { return r.Role == v1.RoleNonvoter }) {
 				return fmt.Errorf("shard %d: leader %q, replicas %v", sh.ID, sh.Leader, sh.Replicas)
 			}
 		}

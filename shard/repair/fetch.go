@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/tick"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -26,11 +26,11 @@ const (
 // Send writes every segment inside a range that a peer wants: length of its description, the
 // description, and the bytes of the file.
 func (s *Store) Send(ctx context.Context, w io.Writer, id telemetry.ShardID, want []byte) error {
-	var r parquet.Range
+	var r store.Range
 	if err := json.Unmarshal(want, &r); err != nil {
 		return err
 	}
-	return s.Export(ctx, id, r, func(seg parquet.Segment, body io.Reader) error {
+	return s.Export(ctx, id, r, func(seg store.Segment, body io.Reader) error {
 		head, err := json.Marshal(seg)
 		if err != nil {
 			return err
@@ -106,7 +106,7 @@ func (s *Store) Complete(id telemetry.ShardID, upTo uint64) bool {
 
 // fetch asks the other replicas, one after the other, until one has something. The error says
 // who could not be asked, if none has.
-func (s *Store) fetch(ctx context.Context, id telemetry.ShardID, r parquet.Range) error {
+func (s *Store) fetch(ctx context.Context, id telemetry.ShardID, r store.Range) error {
 	var errs []error
 	for _, peer := range s.peers.Replicas(id) {
 		if !s.peers.Connected(peer) {
@@ -130,7 +130,7 @@ func (s *Store) fetch(ctx context.Context, id telemetry.ShardID, r parquet.Range
 	return errors.Join(errs...)
 }
 
-func (s *Store) fetchFrom(ctx context.Context, peer string, id telemetry.ShardID, r parquet.Range) (n int, err error) {
+func (s *Store) fetchFrom(ctx context.Context, peer string, id telemetry.ShardID, r store.Range) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchMax)
 	defer cancel()
 	header, err := json.Marshal(r)
@@ -162,7 +162,7 @@ func (s *Store) fetchFrom(ctx context.Context, peer string, id telemetry.ShardID
 	}
 }
 
-func readSegmentHead(r io.Reader) (seg parquet.Segment, err error) {
+func readSegmentHead(r io.Reader) (seg store.Segment, err error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return seg, err

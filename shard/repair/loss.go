@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/store"
-	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -24,14 +23,14 @@ const (
 
 // absence is what could not be fetched of a shard.
 type absence struct {
-	ranges []parquet.Range
+	ranges []store.Range
 	since  time.Time
 	looks  int   // without any progress
 	err    error // of the last one: who has not answered
 }
 
 // looked notes what is missing after an attempt to fetch it.
-func (s *Store) looked(id telemetry.ShardID, missing []parquet.Range, err error, now time.Time) {
+func (s *Store) looked(id telemetry.ShardID, missing []store.Range, err error, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	have := s.absent[id]

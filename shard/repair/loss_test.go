@@ -33,8 +33,8 @@ func open(t *testing.T) *Store {
 // another shard is not a long search for these.
 func TestRowsThatNobodyHasAreSaidOnceThatLasts(t *testing.T) {
 	s, now := open(t), time.Now().Add(-time.Hour)
-	gap := []parquet.Range{{From: 53, To: 115}}
-	look := func(missing []parquet.Range, err error, after time.Duration) string {
+	gap := []store.Range{{From: 53, To: 115}}
+	look := func(missing []store.Range, err error, after time.Duration) string {
 		now = now.Add(after)
 		s.looked(3, missing, err, now)
 		return s.Lost(3)
@@ -111,7 +111,7 @@ func TestRowsComeFromAnyReplicaAndAreGivenUpOnlyWhenNoneCanHaveThem(t *testing.T
 		defer cancel()
 		c := &others{stores: map[string]*Store{"n1.0123abcd": n1}, durable: map[string]uint64{"n1.0123abcd": 40}, stored: 40}
 		go s.Run(ctx, c, c, true)
-		missing := func(want ...parquet.Range) {
+		missing := func(want ...store.Range) {
 			t.Helper()
 			time.Sleep(absentAfter + absentLooks*fetchEvery)
 			synctest.Wait()
@@ -119,7 +119,7 @@ func TestRowsComeFromAnyReplicaAndAreGivenUpOnlyWhenNoneCanHaveThem(t *testing.T
 				t.Errorf("missing are %v, want %v", got, want)
 			}
 		}
-		missing(parquet.Range{From: 10, To: 30})
+		missing(store.Range{From: 10, To: 30})
 		if err := s.AcceptLoss(3); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "n2 may have them") {
 			t.Errorf("given up while n2 is away: %v", err)
 		}
@@ -127,7 +127,7 @@ func TestRowsComeFromAnyReplicaAndAreGivenUpOnlyWhenNoneCanHaveThem(t *testing.T
 		c.stores["n2.0123abcd"] = n2
 		c.durable["n2.0123abcd"] = 20
 		c.mu.Unlock()
-		missing(parquet.Range{From: 20, To: 30})
+		missing(store.Range{From: 20, To: 30})
 		if err := s.AcceptLoss(3); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "n2.0123abcd is lagging") {
 			t.Errorf("given up while n2 has yet to write them: %v", err)
 		}

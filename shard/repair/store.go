@@ -147,7 +147,7 @@ func (s *Store) damaged(ctx context.Context, err error) error {
 	if !errors.As(err, &damage) {
 		return err
 	}
-	aside := s.SetAside(ctx, parquet.Segment{Shard: damage.Shard, From: damage.From, To: damage.To}, damage)
+	aside := s.SetAside(ctx, store.Segment{Shard: damage.Shard, From: damage.From, To: damage.To}, damage)
 	if errors.Is(aside, parquet.ErrNotFound) {
 		aside = nil // somebody else met it first
 	}

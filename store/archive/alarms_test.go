@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
 
@@ -40,7 +41,7 @@ func TestRowsWithoutACopyAreAnAlarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := time.Now()
-	seg := parquet.Segment{Shard: 1, To: 9, Rows: 70, Bytes: 3 << 20, MaxReceived: now.Add(-48 * time.Hour).UnixMicro()}
+	seg := store.Segment{Shard: 1, To: 9, Rows: 70, Bytes: 3 << 20, MaxReceived: now.Add(-48 * time.Hour).UnixMicro()}
 	h.Step(now, []parquet.Overdue{{Segment: seg, Due: now.Add(-24 * time.Hour)}})
 	got := Alarms(nil, h, now)
 	if len(got) != 1 || !strings.Contains(got[0], "the archive lacks rows of 1 shards (3.0 MiB)") || !strings.HasSuffix(got[0], "(696.0 h left)") {
@@ -48,7 +49,7 @@ func TestRowsWithoutACopyAreAnAlarm(t *testing.T) {
 	}
 	h.Step(now, nil)
 	h.learn(1, nil)
-	h.Expired([]parquet.Segment{seg})
+	h.Expired([]store.Segment{seg})
 	if got = Alarms(nil, h, time.Now()); len(got) != 1 || !strings.HasPrefix(got[0], "70 rows, received up to") {
 		t.Errorf("rows that are gone: %q", got)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -37,7 +38,7 @@ type Files interface {
 	Overdue(now time.Time) []parquet.Overdue
 	// Export gives a range in pieces that do not overlap; one without a reader has
 	// expired.
-	Export(ctx context.Context, shard telemetry.ShardID, want parquet.Range, send func(parquet.Segment, io.Reader) error) error
+	Export(ctx context.Context, shard telemetry.ShardID, want store.Range, send func(store.Segment, io.Reader) error) error
 }
 
 // Config of an Archiver.
@@ -258,7 +259,7 @@ func (a *Archiver) shard(ctx context.Context, prefix string, shard telemetry.Sha
 		return err
 	}
 	for _, gap := range parquet.Gaps(have, upTo) {
-		err := a.files.Export(ctx, shard, gap, func(seg parquet.Segment, body io.Reader) error {
+		err := a.files.Export(ctx, shard, gap, func(seg store.Segment, body io.Reader) error {
 			err := a.put(ctx, prefix, seg, body)
 			if err == nil && body != nil {
 				have = append(have, seg.Range())
@@ -281,7 +282,7 @@ func folder(prefix string, shard telemetry.ShardID) string {
 }
 
 // expired tells once of a range whose rows have expired before they were copied.
-func (a *Archiver) expired(seg *parquet.Segment) {
+func (a *Archiver) expired(seg *store.Segment) {
 	if seg.To <= a.gone[seg.Shard] {
 		return
 	}
@@ -291,7 +292,7 @@ func (a *Archiver) expired(seg *parquet.Segment) {
 		"received", time.UnixMicro(seg.MaxReceived).UTC())
 }
 
-func (a *Archiver) put(ctx context.Context, prefix string, seg parquet.Segment, body io.Reader) error {
+func (a *Archiver) put(ctx context.Context, prefix string, seg store.Segment, body io.Reader) error {
 	if body == nil {
 		a.expired(&seg)
 		return nil

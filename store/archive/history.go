@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -18,13 +19,13 @@ import (
 const ContinuedName = "continued"
 
 // list returns the current folder of a shard and the ranges in it. A leader first compares them with its log.
-func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.ShardID, leads bool) (string, []parquet.Range, error) {
+func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.ShardID, leads bool) (string, []store.Range, error) {
 	for generation, dir := 1, folder(prefix, shard); ; generation++ {
 		keys, err := a.bucket.List(ctx, dir)
 		if err != nil {
 			return "", nil, fmt.Errorf("list %s: %w", dir, err)
 		}
-		var have []parquet.Range
+		var have []store.Range
 		for _, k := range keys {
 			if r, ok := parquet.ParseName(strings.TrimPrefix(k, dir)); ok {
 				have = append(have, r)
@@ -50,13 +51,13 @@ func (a *Archiver) list(ctx context.Context, prefix string, shard telemetry.Shar
 
 // diverged reports whether the archive has ranges that neither an earlier leader nor this one can have copied. Leadership is
 // proved before the last look, because a successor may have archived more.
-func (a *Archiver) diverged(shard telemetry.ShardID, have []parquet.Range) bool {
+func (a *Archiver) diverged(shard telemetry.ShardID, have []store.Range) bool {
 	if a.cfg.Inherited == nil {
 		return false
 	}
 	beyond := func() bool {
 		end := max(a.cfg.Inherited(shard), a.copied[shard])
-		return slices.ContainsFunc(have, func(r parquet.Range) bool { return r.To > end })
+		return slices.ContainsFunc(have, func(r store.Range) bool { return r.To > end })
 	}
 	return beyond() && a.cfg.Leads(shard) && beyond()
 }

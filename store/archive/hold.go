@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -66,9 +67,9 @@ type Hold struct {
 	cfg     HoldConfig
 
 	mu     sync.Mutex
-	copied map[telemetry.ShardID][]parquet.Range // seen in the archive: ascending, apart from each other
-	wanted map[telemetry.ShardID]bool            // with files that stay for want of a copy
-	below  int64                                 // files received before this go, copied or not
+	copied map[telemetry.ShardID][]store.Range // seen in the archive: ascending, apart from each other
+	wanted map[telemetry.ShardID]bool          // with files that stay for want of a copy
+	below  int64                               // files received before this go, copied or not
 	held   Held
 	lost   Lost
 }
@@ -78,11 +79,11 @@ func NewHold(logger *slog.Logger, reg prometheus.Registerer, cfg HoldConfig) (*H
 	if cfg.Max < 0 || cfg.BytesMax < 0 {
 		return nil, fmt.Errorf("archive hold of %v and %d bytes: neither may be negative", cfg.Max, cfg.BytesMax)
 	}
-	return &Hold{log: logger, metrics: newHoldMetrics(reg), cfg: cfg, copied: map[telemetry.ShardID][]parquet.Range{}, wanted: map[telemetry.ShardID]bool{}}, nil
+	return &Hold{log: logger, metrics: newHoldMetrics(reg), cfg: cfg, copied: map[telemetry.ShardID][]store.Range{}, wanted: map[telemetry.ShardID]bool{}}, nil
 }
 
 // Keep implements parquet.Keeper.
-func (h *Hold) Keep(seg *parquet.Segment, due, now time.Time) bool {
+func (h *Hold) Keep(seg *store.Segment, due, now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.has(seg) {
@@ -93,7 +94,7 @@ func (h *Hold) Keep(seg *parquet.Segment, due, now time.Time) bool {
 }
 
 // Expired implements parquet.Keeper: it tells what has gone without a copy.
-func (h *Hold) Expired(segs []parquet.Segment) {
+func (h *Hold) Expired(segs []store.Segment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range segs {
@@ -113,20 +114,20 @@ func (h *Hold) Expired(segs []parquet.Segment) {
 }
 
 // has reports whether the archive has been seen to hold all of a file. mu is held.
-func (h *Hold) has(seg *parquet.Segment) bool {
+func (h *Hold) has(seg *store.Segment) bool {
 	list := h.copied[seg.Shard]
-	i, _ := slices.BinarySearchFunc(list, seg.To, func(r parquet.Range, to uint64) int { return cmp.Compare(r.To, to) })
+	i, _ := slices.BinarySearchFunc(list, seg.To, func(r store.Range, to uint64) int { return cmp.Compare(r.To, to) })
 	return i < len(list) && list[i].From <= seg.From
 }
 
 // learn takes what the archive has of a shard.
-func (h *Hold) learn(shard telemetry.ShardID, have []parquet.Range) {
+func (h *Hold) learn(shard telemetry.ShardID, have []store.Range) {
 	if h == nil {
 		return
 	}
 	have = slices.Clone(have)
-	slices.SortFunc(have, func(a, b parquet.Range) int { return cmp.Compare(a.From, b.From) })
-	var merged []parquet.Range
+	slices.SortFunc(have, func(a, b store.Range) int { return cmp.Compare(a.From, b.From) })
+	var merged []store.Range
 	for _, r := range have {
 		if n := len(merged); n > 0 && r.From <= merged[n-1].To {
 			merged[n-1].To = max(merged[n-1].To, r.To)

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -107,7 +108,7 @@ func (o *Object) Covered(before []Object) bool {
 // in, one JSON object a line, the same ones whenever it is done, and counts them. Flushes that lie inside objects before it are left out: two
 // nodes may both have archived them. work is an empty directory for the file.
 func Messages(ctx context.Context, logger *slog.Logger, src Source, o *Object, before []Object, work string, w io.Writer) (done Restored, err error) {
-	file := filepath.Join(work, parquet.FolderName(o.Shard), parquet.Name(parquet.Range{From: o.From, To: o.To}))
+	file := filepath.Join(work, parquet.FolderName(o.Shard), parquet.Name(store.Range{From: o.From, To: o.To}))
 	if err := fetch(ctx, src, o.Key, file); err != nil {
 		return done, fmt.Errorf("fetch %s: %w", o.Key, err)
 	}

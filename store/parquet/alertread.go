@@ -9,26 +9,27 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // alertIndexes has the frames of the files that queries have seen, so that the next one opens only the files it needs.
 type alertIndexes struct {
 	mu     sync.Mutex
-	shards map[telemetry.ShardID]map[Segment][]alertFrame // the inner maps are immutable
+	shards map[telemetry.ShardID]map[store.Segment][]alertFrame // the inner maps are immutable
 }
 
-func (x *alertIndexes) of(shard telemetry.ShardID) map[Segment][]alertFrame {
+func (x *alertIndexes) of(shard telemetry.ShardID) map[store.Segment][]alertFrame {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.shards[shard]
 }
 
-func (x *alertIndexes) set(shard telemetry.ShardID, frames map[Segment][]alertFrame) {
+func (x *alertIndexes) set(shard telemetry.ShardID, frames map[store.Segment][]alertFrame) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.shards == nil {
-		x.shards = map[telemetry.ShardID]map[Segment][]alertFrame{}
+		x.shards = map[telemetry.ShardID]map[store.Segment][]alertFrame{}
 	}
 	x.shards[shard] = frames
 }
@@ -37,9 +38,9 @@ func (x *alertIndexes) set(shard telemetry.ShardID, frames map[Segment][]alertFr
 func (s *Store) Alerts(ctx context.Context, shard telemetry.ShardID, upTo uint64, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
 	r := alertReader{store: s, decoder: s.decoder(), current: current}
 	defer s.decoders.Put(r.decoder)
-	_, err := s.reading(ctx, shard, upTo, "alerts", anyObject, func(list []Segment) (err error) {
+	_, err := s.reading(ctx, shard, upTo, "alerts", anyObject, func(list []store.Segment) (err error) {
 		r.page = alertquery.NewPage(q)
-		old, known := s.alertIndexes.of(shard), make(map[Segment][]alertFrame, len(list))
+		old, known := s.alertIndexes.of(shard), make(map[store.Segment][]alertFrame, len(list))
 		for _, seg := range slices.Backward(list) {
 			if o := objectOf(&seg); o != nil && (o.Alerts == alertquery.EmptySpan() || !r.page.Needs(o.Alerts)) {
 				continue
@@ -83,7 +84,7 @@ func (r *alertReader) needle() []byte {
 }
 
 // readFile offers the alerts of a file, latest first, and returns its frames. It finds them if frames is nil.
-func (r *alertReader) readFile(ctx context.Context, seg *Segment, frames []alertFrame) ([]alertFrame, error) {
+func (r *alertReader) readFile(ctx context.Context, seg *store.Segment, frames []alertFrame) ([]alertFrame, error) {
 	f, err := r.store.file(ctx, seg)
 	if err != nil {
 		return nil, err

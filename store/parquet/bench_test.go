@@ -47,7 +47,7 @@ func BenchmarkEncode(b *testing.B) {
 			}
 			size, began := 0, cpuTime(b)
 			for b.Loop() {
-				out, err := e.encode(batch, &metadata{Segment: Segment{Rows: uint64(len(batch.Rows))}})
+				out, err := e.encode(batch, &metadata{Segment: store.Segment{Rows: uint64(len(batch.Rows))}})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -146,7 +146,7 @@ func BenchmarkCompact(b *testing.B) {
 			at, cpu, before, after, rows := uint64(0), int64(0), int64(0), int64(0), uint64(0)
 			for b.Loop() {
 				b.StopTimer()
-				var list []Segment
+				var list []store.Segment
 				before = 0
 				for i := range int64(inputs) {
 					seg, err := s.Write(b.Context(), fleet(1, at, at+1, 100, perSeries, t0+i*int64(perSeries)*1e6))

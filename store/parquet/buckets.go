@@ -16,7 +16,7 @@ func (s *Store) Aggregate(ctx context.Context, shard telemetry.ShardID, upTo uin
 	if q.Limit <= 0 || q.StepMicros <= 0 {
 		return nil, 0, fmt.Errorf("query for %d buckets of %d microseconds: both must be positive", q.Limit, q.StepMicros)
 	}
-	covered, err = s.reading(ctx, shard, upTo, q.Device, objectsWith([]string{q.Device}, q.From, q.To), func(list []Segment) error {
+	covered, err = s.reading(ctx, shard, upTo, q.Device, objectsWith([]string{q.Device}, q.From, q.To), func(list []store.Segment) error {
 		unstored, err := s.withoutRolledUp(ctx, list, &q, fresh)
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,10 +22,10 @@ type cache struct {
 
 type fileKey struct {
 	shard telemetry.ShardID
-	r     Range
+	r     store.Range
 }
 
-func keyOf(seg *Segment) fileKey { return fileKey{shard: seg.Shard, r: seg.Range()} }
+func keyOf(seg *store.Segment) fileKey { return fileKey{shard: seg.Shard, r: seg.Range()} }
 
 type cached struct {
 	key  fileKey

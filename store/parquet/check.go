@@ -3,14 +3,15 @@ package parquet
 import (
 	"fmt"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // check refuses what is not canonical and returns the segment that b becomes,
 // without Bytes and Digest.
-func check(b *telemetry.Batch, namespace uint32) (Segment, error) {
-	bad := func(format string, args ...any) (Segment, error) {
-		return Segment{}, &BatchError{Shard: b.Shard, From: b.From, To: b.To, Reason: fmt.Sprintf(format, args...)}
+func check(b *telemetry.Batch, namespace uint32) (store.Segment, error) {
+	bad := func(format string, args ...any) (store.Segment, error) {
+		return store.Segment{}, &BatchError{Shard: b.Shard, From: b.From, To: b.To, Reason: fmt.Sprintf(format, args...)}
 	}
 	if b.Namespace != namespace {
 		return bad("namespace is %d, this store holds %d", b.Namespace, namespace)
@@ -34,7 +35,7 @@ func check(b *telemetry.Batch, namespace uint32) (Segment, error) {
 			return bad("anomaly %d (%q) is out of order", i, b.Anomalies[i].ID)
 		}
 	}
-	seg := Segment{Shard: b.Shard, From: b.From, To: b.To, Rows: uint64(len(b.Rows)), Messages: b.Messages, Parts: 1}
+	seg := store.Segment{Shard: b.Shard, From: b.From, To: b.To, Rows: uint64(len(b.Rows)), Messages: b.Messages, Parts: 1}
 	if reason := checkRows(b, &seg); reason != "" {
 		return bad("%s", reason)
 	}
@@ -51,7 +52,7 @@ func unsorted(list []string) int {
 }
 
 // checkRows finds the time bounds and what is wrong with the rows.
-func checkRows(b *telemetry.Batch, seg *Segment) string {
+func checkRows(b *telemetry.Batch, seg *store.Segment) string {
 	if len(b.Rows) == 0 {
 		if len(b.Devices)+len(b.Sensors) > 0 {
 			return "dictionaries without rows"

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -31,8 +32,8 @@ const suffixMerge = ".merge" + suffixTemp
 // every replica; a window that is followed by another is complete, and what is
 // left of it is merged down to two files. The largest input is at most as large
 // as the others together: every row's file doubles at least.
-func (s *Store) plan(list []Segment) []Segment {
-	var best []Segment
+func (s *Store) plan(list []store.Segment) []store.Segment {
+	var best []store.Segment
 	for lo := 0; lo < len(list); {
 		hi, over := s.stretch(list, lo)
 		least := compactFilesMin
@@ -48,8 +49,8 @@ func (s *Store) plan(list []Segment) []Segment {
 }
 
 // pick finds the longest group of at least least neighbours that may be one file.
-func pick(list []Segment, least int) []Segment {
-	var best []Segment
+func pick(list []store.Segment, least int) []store.Segment {
+	var best []store.Segment
 	for lo := range list {
 		rows, largest, parts := uint64(0), uint64(0), 0
 		for hi := lo; hi < len(list) && hi-lo < compactFilesMax; hi++ {
@@ -68,7 +69,7 @@ func pick(list []Segment, least int) []Segment {
 
 // stretch finds the end of the neighbours of one window that begin at lo, and
 // whether the window is over. Files without rows go with any others.
-func (s *Store) stretch(list []Segment, lo int) (hi int, over bool) {
+func (s *Store) stretch(list []store.Segment, lo int) (hi int, over bool) {
 	window, known := int64(0), false
 	for hi = lo; hi < len(list); hi++ {
 		seg := &list[hi]
@@ -90,7 +91,9 @@ func (s *Store) stretch(list []Segment, lo int) (hi int, over bool) {
 }
 
 // window numbers the stretch of receive time that a file belongs to.
-func (s *Store) window(seg *Segment) int64 { return seg.MaxReceived / s.cfg.window().Microseconds() }
+func (s *Store) window(seg *store.Segment) int64 {
+	return seg.MaxReceived / s.cfg.window().Microseconds()
+}
 
 // Compact merges once what is most worth merging in a shard and reports whether
 // it did. Damage that it meets sets the file aside. The files it replaces go when nobody reads them any more.
@@ -109,7 +112,7 @@ func (s *Store) Compact(ctx context.Context, shard telemetry.ShardID) (bool, err
 	var damage *CorruptError
 	switch {
 	case errors.As(err, &damage):
-		return false, errors.Join(err, s.setAsideRange(ctx, shard, Range{From: damage.From, To: damage.To}, err))
+		return false, errors.Join(err, s.setAsideRange(ctx, shard, store.Range{From: damage.From, To: damage.To}, err))
 	case errors.Is(err, ErrNotFound): // an input was taken away meanwhile
 		return false, nil
 	case err != nil:
@@ -124,9 +127,9 @@ func (s *Store) Compact(ctx context.Context, shard telemetry.ShardID) (bool, err
 }
 
 // merge writes the file that replaces its inputs and puts it in their place.
-func (s *Store) merge(ctx context.Context, inputs []Segment) (Segment, error) {
+func (s *Store) merge(ctx context.Context, inputs []store.Segment) (store.Segment, error) {
 	shard := inputs[0].Shard
-	r := Range{From: inputs[0].From, To: inputs[len(inputs)-1].To}
+	r := store.Range{From: inputs[0].From, To: inputs[len(inputs)-1].To}
 	temp := s.path(shard, r) + suffixMerge
 	seg, err := s.mergeInto(ctx, temp, inputs, nil)
 	if err == nil {
@@ -141,7 +144,7 @@ func (s *Store) merge(ctx context.Context, inputs []Segment) (Segment, error) {
 }
 
 // mergeInto writes the merged file, without the rows that x takes out; x may be nil.
-func (s *Store) mergeInto(ctx context.Context, temp string, inputs []Segment, x *erasure) (Segment, error) {
+func (s *Store) mergeInto(ctx context.Context, temp string, inputs []store.Segment, x *erasure) (store.Segment, error) {
 	seg, err := s.runMerger(ctx, temp, &fileMerger{store: s, inputs: inputs, without: x, byDigest: x != nil})
 	if errors.Is(err, errRowSum) { // the digests show which input is wrong
 		s.log.Warn("row checksums differ, compacting again with digests", "shard", inputs[0].Shard)
@@ -150,10 +153,10 @@ func (s *Store) mergeInto(ctx context.Context, temp string, inputs []Segment, x 
 	return seg, err
 }
 
-func (s *Store) runMerger(ctx context.Context, temp string, m *fileMerger) (seg Segment, err error) {
+func (s *Store) runMerger(ctx context.Context, temp string, m *fileMerger) (seg store.Segment, err error) {
 	enc, err := s.encoder(ctx)
 	if err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	defer s.putEncoder(enc)
 	m.enc = enc
@@ -163,7 +166,7 @@ func (s *Store) runMerger(ctx context.Context, temp string, m *fileMerger) (seg 
 		wait = func(context.Context, int64) error { return nil }
 	}
 	if err := m.open(ctx, wait); err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	err = s.fillTemp(temp, func(f io.Writer) error {
 		m.out = func(b []byte) error {
@@ -180,7 +183,7 @@ func (s *Store) runMerger(ctx context.Context, temp string, m *fileMerger) (seg 
 
 // swap gives the merged file its name. From the rename on it counts: whoever
 // opens the directory finds in it what it replaces.
-func (s *Store) swap(ctx context.Context, temp string, seg *Segment, inputs []Segment) error {
+func (s *Store) swap(ctx context.Context, temp string, seg *store.Segment, inputs []store.Segment) error {
 	end, err := s.turn(ctx, seg.Shard)
 	if err != nil {
 		return err
@@ -203,7 +206,7 @@ func (s *Store) swap(ctx context.Context, temp string, seg *Segment, inputs []Se
 
 // replace puts seg in the place of others, whose files wait until nobody reads
 // them. The turn is held.
-func (s *Store) replace(old []Segment, seg *Segment, following ...Segment) {
+func (s *Store) replace(old []store.Segment, seg *store.Segment, following ...store.Segment) {
 	s.index.replace(old, *seg, following...)
 	for i := range old {
 		s.cache.evict(keyOf(&old[i]))

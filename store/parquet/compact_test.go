@@ -176,9 +176,9 @@ func TestEveryFlippedBitOfACompactedFileIsFound(t *testing.T) {
 }
 
 // give copies what a peer lacks of a range.
-func give(t testing.TB, from, to *Store, shard telemetry.ShardID, r Range) {
+func give(t testing.TB, from, to *Store, shard telemetry.ShardID, r store.Range) {
 	t.Helper()
-	err := from.Export(t.Context(), shard, r, func(seg Segment, body io.Reader) error {
+	err := from.Export(t.Context(), shard, r, func(seg store.Segment, body io.Reader) error {
 		return to.Install(t.Context(), seg, body)
 	})
 	if err != nil {
@@ -315,13 +315,13 @@ func TestRetentionIsTheSameHoweverFilesWereCompacted(t *testing.T) {
 	}
 	defer peer.Close()
 	peer.now = s.now
-	give(t, s, peer, 1, Range{From: 7, To: 100})
-	give(t, s, peer, 1, Range{From: 0, To: 7})
+	give(t, s, peer, 1, store.Range{From: 7, To: 100})
+	give(t, s, peer, 1, store.Range{From: 0, To: 7})
 	if gaps := peer.Missing(1, 100); gaps != nil {
 		t.Errorf("peer still lacks %v", gaps)
 	}
 	other := newStore(t)
-	if err := other.Install(t.Context(), Segment{Shard: 1, To: 5, Expired: true, MaxReceived: t0}, nil); err == nil {
+	if err := other.Install(t.Context(), store.Segment{Shard: 1, To: 5, Expired: true, MaxReceived: t0}, nil); err == nil {
 		t.Error("a store that keeps everything took an expired range")
 	}
 }
@@ -360,16 +360,16 @@ func TestFilesOfDifferentWindowsAreNeverMerged(t *testing.T) {
 func TestRowsAreWrittenFewTimes(t *testing.T) {
 	s := newStore(t)
 	rows := uint64(0)
-	var list []Segment
+	var list []store.Segment
 	const n = 3000
 	for i := range n {
-		list = append(list, Segment{Shard: 1, From: uint64(i), To: uint64(i + 1), Rows: 100, Parts: 1, MaxReceived: t0})
+		list = append(list, store.Segment{Shard: 1, From: uint64(i), To: uint64(i + 1), Rows: 100, Parts: 1, MaxReceived: t0})
 		for {
 			group := s.plan(list)
 			if group == nil {
 				break
 			}
-			merged := Segment{Shard: 1, From: group[0].From, To: group[len(group)-1].To, MaxReceived: t0}
+			merged := store.Segment{Shard: 1, From: group[0].From, To: group[len(group)-1].To, MaxReceived: t0}
 			for _, seg := range group {
 				merged.Rows += seg.Rows
 				merged.Parts += seg.Parts
@@ -397,7 +397,7 @@ func TestDamagedInputIsSetAsideAndNotMerged(t *testing.T) {
 	if did, err := s.Compact(t.Context(), 1); did || !errors.Is(err, ErrCorrupt) {
 		t.Fatalf("compact says %v, %v", did, err)
 	}
-	if got := s.Missing(1, compactFilesMin); !slices.Equal(got, []Range{bad.Range()}) {
+	if got := s.Missing(1, compactFilesMin); !slices.Equal(got, []store.Range{bad.Range()}) {
 		t.Errorf("missing is %v", got)
 	}
 	for _, name := range files(t, s.cfg.Dir) {
@@ -445,7 +445,7 @@ func TestScrubFindsColdDamage(t *testing.T) {
 		s.Maintain(ctx, func() background.Load { return background.Calm }, func(err error) { t.Errorf("maintenance failed: %v", err) })
 	}()
 	deadline := time.Now().Add(time.Minute)
-	for !slices.Equal(s.Missing(1, 3), []Range{bad.Range()}) {
+	for !slices.Equal(s.Missing(1, 3), []store.Range{bad.Range()}) {
 		if time.Now().After(deadline) {
 			t.Fatal("damage was not found in a minute")
 		}
@@ -517,7 +517,7 @@ func TestReadsSeeEveryRowWhileFilesAreCompacted(t *testing.T) {
 		}))
 	}
 	loops = append(loops, loop(func() error {
-		return s.Export(ctx, 1, Range{From: 5, To: 11}, func(_ Segment, r io.Reader) error {
+		return s.Export(ctx, 1, store.Range{From: 5, To: 11}, func(_ store.Segment, r io.Reader) error {
 			_, err := io.Copy(io.Discard, r)
 			return err
 		})

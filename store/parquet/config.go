@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -62,7 +63,7 @@ type Config struct {
 
 	// OnDamage, if set, is told of every file that is set aside, with the range of
 	// its shard that is missing from then on. It must not call the store.
-	OnDamage func(shard telemetry.ShardID, r Range, why error)
+	OnDamage func(shard telemetry.ShardID, r store.Range, why error)
 }
 
 // Keeper keeps files beyond the retention, for an archive that lacks them. Its
@@ -70,9 +71,9 @@ type Config struct {
 type Keeper interface {
 	// Keep is asked for a file with rows whose retention was over at due, the oldest
 	// of its shard first: true lets it stay, and everything behind it in the log.
-	Keep(seg *Segment, due, now time.Time) bool
+	Keep(seg *store.Segment, due, now time.Time) bool
 	// Expired is told what retention has removed.
-	Expired(segs []Segment)
+	Expired(segs []store.Segment)
 }
 
 const (

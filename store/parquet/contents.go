@@ -14,12 +14,12 @@ import (
 // about rowsMax rows unless one is larger. Each is verified by its digest. A range without rows may come as one empty flush.
 //
 // The file is returned too. If it has rollups, its flushes are complete only together, and differ from those of other replicas.
-func (s *Store) ReadFlushes(ctx context.Context, shard telemetry.ShardID, from, upTo uint64, rowsMax int) (flushes []store.Flush, file Segment, err error) {
-	err = s.feedSegments(ctx, shard, from, upTo, func(list []Segment) error {
+func (s *Store) ReadFlushes(ctx context.Context, shard telemetry.ShardID, from, upTo uint64, rowsMax int) (flushes []store.Flush, file store.Segment, err error) {
+	err = s.feedSegments(ctx, shard, from, upTo, func(list []store.Segment) error {
 		file = list[0]
 		switch {
 		case file.From > from:
-			return &IncompleteError{Shard: shard, Missing: []Range{{From: from, To: file.From}}}
+			return &IncompleteError{Shard: shard, Missing: []store.Range{{From: from, To: file.From}}}
 		case file.Expired:
 			empty := &telemetry.Batch{Namespace: s.cfg.Namespace, Shard: shard, From: from, To: min(file.To, upTo)}
 			flushes = []store.Flush{{Batch: empty, Expired: true}}

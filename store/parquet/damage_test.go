@@ -59,7 +59,7 @@ func TestEveryFlippedBitIsFoundAndNeverGivesOtherRows(t *testing.T) {
 func TestOpenSetsDamagedFilesAside(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	s := open(t, dir)
-	var segs []Segment
+	var segs []store.Segment
 	for i := range uint64(4) {
 		seg, err := s.Write(t.Context(), fleet(1, i, i+1, 2, 3, t0))
 		if err != nil {
@@ -72,8 +72,8 @@ func TestOpenSetsDamagedFilesAside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	flip(t, s.Path(segs[1]), data, len(data)-300)                                                                          // in the footer
-	errs := errors.Join(os.Truncate(s.Path(segs[2]), 100), os.Rename(s.Path(segs[3]), s.path(1, Range{From: 10, To: 11}))) // cut short; another's name
+	flip(t, s.Path(segs[1]), data, len(data)-300)                                                                                // in the footer
+	errs := errors.Join(os.Truncate(s.Path(segs[2]), 100), os.Rename(s.Path(segs[3]), s.path(1, store.Range{From: 10, To: 11}))) // cut short; another's name
 	errs = errors.Join(errs, os.WriteFile(s.Path(segs[0])+suffixTemp, data, 0o644), os.WriteFile(filepath.Join(dir, "shard-001", "notes.txt"), nil, 0o644))
 	if errs != nil {
 		t.Fatal(errs)
@@ -82,7 +82,7 @@ func TestOpenSetsDamagedFilesAside(t *testing.T) {
 	if got := s.Segments(1); !slices.Equal(got, segs[:1]) {
 		t.Errorf("segments are %+v", got)
 	}
-	if got := s.Missing(1, 4); !slices.Equal(got, []Range{{From: 1, To: 4}}) {
+	if got := s.Missing(1, 4); !slices.Equal(got, []store.Range{{From: 1, To: 4}}) {
 		t.Errorf("missing is %v", got)
 	}
 	want := []string{
@@ -138,7 +138,7 @@ func TestOverlappingFilesDoNotBothCount(t *testing.T) {
 	}
 	s.Close()
 	other := newStore(t)
-	for _, r := range []Range{{From: 2, To: 3}, {From: 9, To: 12}} {
+	for _, r := range []store.Range{{From: 2, To: 3}, {From: 9, To: 12}} {
 		seg, err := other.Write(t.Context(), fleet(1, r.From, r.To, 1, 1, t0))
 		if err != nil {
 			t.Fatal(err)
@@ -148,13 +148,13 @@ func TestOverlappingFilesDoNotBothCount(t *testing.T) {
 		}
 	}
 	s = open(t, dir)
-	if got := s.Segments(1); !slices.Equal(got, []Segment{long}) {
+	if got := s.Segments(1); !slices.Equal(got, []store.Segment{long}) {
 		t.Errorf("segments are %+v", got)
 	}
 }
 
 // fetch copies a segment's file out of a store.
-func fetch(t testing.TB, s *Store, seg Segment) []byte {
+func fetch(t testing.TB, s *Store, seg store.Segment) []byte {
 	t.Helper()
 	r, got, err := s.Open(seg.Shard, seg.From, seg.To)
 	if err != nil || got != seg {
@@ -190,7 +190,7 @@ func TestInstallTakesAPeersSegment(t *testing.T) {
 	if err := to.SetAside(t.Context(), seg, errors.New("test")); err != nil {
 		t.Fatalf("set aside: %v", err)
 	}
-	if got := to.Missing(2, 9); !slices.Equal(got, []Range{{From: 0, To: 9}}) {
+	if got := to.Missing(2, 9); !slices.Equal(got, []store.Range{{From: 0, To: 9}}) {
 		t.Errorf("missing is %v", got)
 	}
 	if _, _, err := to.Open(2, 5, 9); !errors.Is(err, ErrNotFound) {
@@ -213,7 +213,7 @@ func TestInstallRefusesWhatIsNotTheSegment(t *testing.T) {
 		t.Fatalf("write: %v", err)
 	}
 	data := fetch(t, from, seg)
-	refused := func(what string, seg Segment, data []byte) {
+	refused := func(what string, seg store.Segment, data []byte) {
 		t.Helper()
 		err := to.Install(t.Context(), seg, bytes.NewReader(data))
 		if !errors.Is(err, ErrCorrupt) && !errors.As(err, new(*DigestError)) {
@@ -231,9 +231,9 @@ func TestInstallRefusesWhatIsNotTheSegment(t *testing.T) {
 	refused("nothing", seg, nil)
 	refused("cut short", seg, data[:len(data)-1])
 	refused("too long", seg, append(slices.Clone(data), 0))
-	for what, change := range map[string]func(*Segment){
-		"digest": func(s *Segment) { s.Digest[0]++ }, "range": func(s *Segment) { s.To++ }, "shard": func(s *Segment) { s.Shard++ },
-		"messages": func(s *Segment) { s.Messages++ }, "rows": func(s *Segment) { s.Rows++ }, "time": func(s *Segment) { s.MaxTime++ },
+	for what, change := range map[string]func(*store.Segment){
+		"digest": func(s *store.Segment) { s.Digest[0]++ }, "range": func(s *store.Segment) { s.To++ }, "shard": func(s *store.Segment) { s.Shard++ },
+		"messages": func(s *store.Segment) { s.Messages++ }, "rows": func(s *store.Segment) { s.Rows++ }, "time": func(s *store.Segment) { s.MaxTime++ },
 	} {
 		other := seg
 		change(&other)
@@ -299,7 +299,7 @@ func FuzzDecodeSurvivesForgedFiles(f *testing.F) {
 		f.Fatal(err)
 	}
 	for _, b := range []*telemetry.Batch{nasty(), fleet(1, 0, 1, 3, 20, t0), {Shard: 1, To: 1}} {
-		data, err := e.encode(b, &metadata{Segment: Segment{Shard: b.Shard, From: b.From, To: b.To, Rows: uint64(len(b.Rows)), Parts: 1}})
+		data, err := e.encode(b, &metadata{Segment: store.Segment{Shard: b.Shard, From: b.From, To: b.To, Rows: uint64(len(b.Rows)), Parts: 1}})
 		if err != nil {
 			f.Fatal(err)
 		}

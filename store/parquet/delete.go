@@ -15,6 +15,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -89,7 +90,7 @@ func (s *Store) writeFollowed(shard telemetry.ShardID, upTo uint64) error {
 }
 
 // unfollow is called before a file of a peer is taken in, which may not have followed. The turn is held.
-func (s *Store) unfollow(seg *Segment) error {
+func (s *Store) unfollow(seg *store.Segment) error {
 	s.installed.CompareAndSwap(seg.Shard, false, true)
 	if upTo, _ := s.Followed(context.Background(), seg.Shard); upTo <= seg.From {
 		return nil
@@ -119,7 +120,7 @@ func (s *Store) Delete(ctx context.Context, shard telemetry.ShardID, list []tele
 
 // erase rewrites files until none has rows that x takes, then calls finish while it holds the turn.
 func (s *Store) erase(ctx context.Context, shard telemetry.ShardID, x erasure, finish func() error) (rows uint64, _ error) {
-	clean := map[Segment]bool{}
+	clean := map[store.Segment]bool{}
 	for {
 		seg, ok := s.unclean(shard, x.upTo, clean)
 		if !ok {
@@ -132,7 +133,7 @@ func (s *Store) erase(ctx context.Context, shard telemetry.ShardID, x erasure, f
 		var damage *CorruptError
 		switch {
 		case errors.As(err, &damage):
-			return rows, errors.Join(err, s.setAsideRange(ctx, shard, Range{From: damage.From, To: damage.To}, err))
+			return rows, errors.Join(err, s.setAsideRange(ctx, shard, store.Range{From: damage.From, To: damage.To}, err))
 		case errors.Is(err, ErrNotFound): // it was merged meanwhile, for example
 			if err := ctx.Err(); err != nil {
 				return rows, err
@@ -146,17 +147,17 @@ func (s *Store) erase(ctx context.Context, shard telemetry.ShardID, x erasure, f
 }
 
 // unclean is a file that may still have what was deleted up to an entry.
-func (s *Store) unclean(shard telemetry.ShardID, upTo uint64, clean map[Segment]bool) (Segment, bool) {
+func (s *Store) unclean(shard telemetry.ShardID, upTo uint64, clean map[store.Segment]bool) (store.Segment, bool) {
 	for _, seg := range s.index.segments(shard) {
 		if !seg.Expired && seg.From < upTo && !clean[seg] {
 			return seg, true
 		}
 	}
-	return Segment{}, false
+	return store.Segment{}, false
 }
 
 // endErase calls finish if all files are present and clean. Another one may have arrived meanwhile.
-func (s *Store) endErase(ctx context.Context, shard telemetry.ShardID, upTo uint64, clean map[Segment]bool, finish func() error) (last bool, err error) {
+func (s *Store) endErase(ctx context.Context, shard telemetry.ShardID, upTo uint64, clean map[store.Segment]bool, finish func() error) (last bool, err error) {
 	end, err := s.turn(ctx, shard)
 	if err != nil {
 		return false, err
@@ -196,18 +197,18 @@ func (s *Store) endDelete(shard telemetry.ShardID, upTo uint64) error {
 
 // without writes a file again without deleted rows, under its name, and returns what it is then. A file that has nothing of
 // them stays.
-func (s *Store) without(ctx context.Context, seg *Segment, x *erasure) (Segment, error) {
+func (s *Store) without(ctx context.Context, seg *store.Segment, x *erasure) (store.Segment, error) {
 	if len(x.gone)+len(x.ranges) == 0 {
 		return *seg, nil
 	}
 	f, err := s.openSegment(ctx, seg)
 	if err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	defer f.release()
 	has, err := s.mentions(ctx, f, x)
 	if err != nil {
-		return Segment{}, s.damage(ctx, seg, err)
+		return store.Segment{}, s.damage(ctx, seg, err)
 	}
 	if !has {
 		return *seg, nil
@@ -260,9 +261,9 @@ func (s *Store) mentions(ctx context.Context, f *segmentFile, x *erasure) (bool,
 }
 
 // thin writes what stays of a file to a temporary one.
-func (s *Store) thin(ctx context.Context, temp string, seg *Segment, f *segmentFile, x *erasure) (now Segment, err error) {
+func (s *Store) thin(ctx context.Context, temp string, seg *store.Segment, f *segmentFile, x *erasure) (now store.Segment, err error) {
 	if seg.Parts > 1 {
-		return s.mergeInto(ctx, temp, []Segment{*seg}, x)
+		return s.mergeInto(ctx, temp, []store.Segment{*seg}, x)
 	}
 	batches, err := s.extractParts(ctx, f, 0, 1)
 	if err != nil {
@@ -290,7 +291,7 @@ func (s *Store) thin(ctx context.Context, temp string, seg *Segment, f *segmentF
 }
 
 // exchange puts a file in the place of another one of the same name.
-func (s *Store) exchange(ctx context.Context, temp string, old, now *Segment) error {
+func (s *Store) exchange(ctx context.Context, temp string, old, now *store.Segment) error {
 	end, err := s.turn(ctx, old.Shard)
 	if err != nil {
 		return err
@@ -301,7 +302,7 @@ func (s *Store) exchange(ctx context.Context, temp string, old, now *Segment) er
 	}
 	s.names.Lock()
 	if err = s.fs.Rename(temp, s.segmentPath(now)); err == nil {
-		s.index.replace([]Segment{*old}, *now)
+		s.index.replace([]store.Segment{*old}, *now)
 		s.cache.evict(keyOf(now))
 	}
 	s.names.Unlock()
@@ -339,7 +340,7 @@ func (x *erasure) takesRow(device, sensor string, to uint64, r *telemetry.Row) b
 }
 
 // forSegment returns a new erasure for one file, without the ranges that cannot affect it.
-func (x *erasure) forSegment(seg *Segment) *erasure {
+func (x *erasure) forSegment(seg *store.Segment) *erasure {
 	out := &erasure{gone: x.gone, ranges: map[string]telemetry.RangeDeletions{}, upTo: x.upTo}
 	for device, list := range x.ranges {
 		for _, d := range list {
@@ -378,7 +379,7 @@ func (x *erasure) left(b *telemetry.Batch) *telemetry.Batch {
 func (x *erasure) begin(m *fileMerger) {
 	x.parts = make([]part, len(m.parts))
 	for i := range m.parts {
-		x.digests = append(x.digests, newDigester(m.store.cfg.Namespace, m.inputs[0].Shard, Range{From: m.parts[i].From, To: m.parts[i].To}, digestPartBytes))
+		x.digests = append(x.digests, newDigester(m.store.cfg.Namespace, m.inputs[0].Shard, store.Range{From: m.parts[i].From, To: m.parts[i].To}, digestPartBytes))
 	}
 }
 

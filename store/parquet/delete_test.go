@@ -140,7 +140,7 @@ func TestRowsThatComeBackFromAPeerAreLookedThroughAgain(t *testing.T) {
 	if err := s.Delete(t.Context(), 1, nil, 21); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("a deletion is followed while rows are missing: %v", err)
 	}
-	err := behind.Export(t.Context(), 1, lost.Range(), func(seg Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) })
+	err := behind.Export(t.Context(), 1, lost.Range(), func(seg store.Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +216,7 @@ func TestReadersDoNotNoticeADeletion(t *testing.T) {
 					t.Errorf("read while a device is deleted: %d points, %v", len(got), err)
 					return
 				}
-				err := s.Export(t.Context(), 1, Range{To: 30}, func(seg Segment, r io.Reader) error {
+				err := s.Export(t.Context(), 1, store.Range{To: 30}, func(seg store.Segment, r io.Reader) error {
 					if n, err := io.Copy(io.Discard, r); err != nil || n != seg.Bytes {
 						t.Errorf("a peer gets %d of %d bytes: %v", n, seg.Bytes, err)
 					}

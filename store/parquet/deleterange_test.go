@@ -43,7 +43,7 @@ func TestFileFetchedDuringARangeDeletionIsNotRecordedAsClean(t *testing.T) {
 	err := errors.Join(
 		s.DeleteRanges(t.Context(), 1, []telemetry.RangeDeletion{{Device: gone, Index: 1}}),
 		s.SetAside(t.Context(), s.Segments(1)[0], ErrCorrupt),
-		peer.Export(t.Context(), 1, Range{To: 1}, func(seg Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) }),
+		peer.Export(t.Context(), 1, store.Range{To: 1}, func(seg store.Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) }),
 	)
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,7 +22,7 @@ const digestVersion = 2
 // whatever compaction made of them since: the form can be taken while rows of
 // many ranges stream by.
 func Digest(b *telemetry.Batch) [16]byte {
-	d := newDigester(b.Namespace, b.Shard, Range{From: b.From, To: b.To}, digestBufBytes)
+	d := newDigester(b.Namespace, b.Shard, store.Range{From: b.From, To: b.To}, digestBufBytes)
 	buf := d.buf
 	for i := range b.Rows {
 		r := &b.Rows[i]
@@ -44,7 +45,7 @@ func Digest(b *telemetry.Batch) [16]byte {
 // partsDigest is the digest of a segment of several parts.
 func partsDigest(namespace uint32, shard telemetry.ShardID, list []part) [16]byte {
 	first, last := &list[0], &list[len(list)-1]
-	d := newDigester(namespace, shard, Range{From: first.From, To: last.To}, digestBufBytes)
+	d := newDigester(namespace, shard, store.Range{From: first.From, To: last.To}, digestBufBytes)
 	for i := range list {
 		d.byte(tagPart)
 		d.u64(list[i].From)
@@ -83,7 +84,7 @@ type digester struct {
 	rows           uint64
 }
 
-func newDigester(namespace uint32, shard telemetry.ShardID, r Range, bufBytes int) *digester {
+func newDigester(namespace uint32, shard telemetry.ShardID, r store.Range, bufBytes int) *digester {
 	d := &digester{buf: make([]byte, 0, bufBytes)}
 	d.byte(digestVersion)
 	d.u32(namespace)

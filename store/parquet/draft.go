@@ -75,13 +75,13 @@ func (d *Draft) Close() {
 }
 
 // Segment describes the file.
-func (d *Draft) Segment() Segment { return d.file.meta.Segment }
+func (d *Draft) Segment() store.Segment { return d.file.meta.Segment }
 
 // Reader returns the bytes of the file.
 func (d *Draft) Reader() io.Reader { return io.NewSectionReader(d.file.f, 0, d.file.meta.Bytes) }
 
 // Download returns the file that get writes. It fails with ErrObjectDamaged unless that is intact and has the given range.
-func (s *Store) Download(ctx context.Context, shard telemetry.ShardID, r Range, get func(io.Writer) error) (*Draft, error) {
+func (s *Store) Download(ctx context.Context, shard telemetry.ShardID, r store.Range, get func(io.Writer) error) (*Draft, error) {
 	d, err := s.newDraft(func(path string) error { return s.fillTemp(path, get) })
 	if err != nil {
 		return nil, err
@@ -127,23 +127,23 @@ func (s *Store) WindowEnd(received int64) int64 {
 }
 
 // Pack merges a range of the local files. It fails with an IncompleteError if some are absent.
-func (s *Store) Pack(ctx context.Context, shard telemetry.ShardID, r Range) (*Draft, error) {
+func (s *Store) Pack(ctx context.Context, shard telemetry.ShardID, r store.Range) (*Draft, error) {
 	defer s.retired.enter()()
-	inputs := slices.DeleteFunc(s.Segments(shard), func(seg Segment) bool { return seg.Expired || seg.To <= r.From || seg.From >= r.To })
-	if gaps := missing(append([]Segment{{To: r.From}}, inputs...), r.To); len(gaps) > 0 {
+	inputs := slices.DeleteFunc(s.Segments(shard), func(seg store.Segment) bool { return seg.Expired || seg.To <= r.From || seg.From >= r.To })
+	if gaps := missing(append([]store.Segment{{To: r.From}}, inputs...), r.To); len(gaps) > 0 {
 		return nil, &IncompleteError{Shard: shard, Missing: gaps}
 	}
 	return s.mergeFiles(ctx, inputs, r)
 }
 
 // mergeFiles sets a damaged input aside, so that it is fetched from another replica.
-func (s *Store) mergeFiles(ctx context.Context, inputs []Segment, r Range) (*Draft, error) {
+func (s *Store) mergeFiles(ctx context.Context, inputs []store.Segment, r store.Range) (*Draft, error) {
 	d, err := s.mergeDraft(ctx, fileMerger{inputs: inputs, within: r})
 	if errors.Is(err, errRowSum) {
 		d, err = s.mergeDraft(ctx, fileMerger{inputs: inputs, within: r, byDigest: true})
 	}
 	if damage := (*CorruptError)(nil); errors.As(err, &damage) {
-		err = errors.Join(err, s.setAsideRange(ctx, damage.Shard, Range{From: damage.From, To: damage.To}, err))
+		err = errors.Join(err, s.setAsideRange(ctx, damage.Shard, store.Range{From: damage.From, To: damage.To}, err))
 	}
 	return d, err
 }
@@ -165,8 +165,8 @@ func (s *Store) mergeDraft(ctx context.Context, m fileMerger) (*Draft, error) {
 }
 
 // rewrite replaces the file by a range of it, without the rows that x takes. x may be nil.
-func (d *Draft) rewrite(ctx context.Context, r Range, x *erasure) error {
-	next, err := d.store.mergeDraft(ctx, fileMerger{inputs: []Segment{d.Segment()}, draft: d.file, within: r, without: x, byDigest: true})
+func (d *Draft) rewrite(ctx context.Context, r store.Range, x *erasure) error {
+	next, err := d.store.mergeDraft(ctx, fileMerger{inputs: []store.Segment{d.Segment()}, draft: d.file, within: r, without: x, byDigest: true})
 	if err == nil {
 		d.Close()
 		*d = *next
@@ -175,7 +175,7 @@ func (d *Draft) rewrite(ctx context.Context, r Range, x *erasure) error {
 }
 
 // Cut keeps only the flushes in a range.
-func (d *Draft) Cut(ctx context.Context, r Range) error { return d.rewrite(ctx, r, nil) }
+func (d *Draft) Cut(ctx context.Context, r store.Range) error { return d.rewrite(ctx, r, nil) }
 
 // Erase removes deleted rows. The deletions ascend by index.
 func (d *Draft) Erase(ctx context.Context, deletions []tier.Deletion) error {
@@ -183,7 +183,7 @@ func (d *Draft) Erase(ctx context.Context, deletions []tier.Deletion) error {
 	if mentioned, err := d.store.mentions(ctx, d.file, x); err != nil || !mentioned {
 		return err
 	}
-	return d.rewrite(ctx, Range{}, x)
+	return d.rewrite(ctx, store.Range{}, x)
 }
 
 func (s *Store) erasureOf(deletions []tier.Deletion) *erasure {
@@ -208,7 +208,7 @@ func (d *Draft) ApplyRules(ctx context.Context, e *store.Expiry) (rows uint64, d
 		return 0, due, err
 	}
 	o := &roller{expiry: e, emptied: map[string]bool{}}
-	if err := d.rewrite(ctx, Range{}, &erasure{upTo: max(d.file.meta.Erased, 1), roller: o}); err != nil {
+	if err := d.rewrite(ctx, store.Range{}, &erasure{upTo: max(d.file.meta.Erased, 1), roller: o}); err != nil {
 		return 0, 0, err
 	}
 	due, err = d.store.firstDueIn(ctx, d.file, e)
@@ -244,7 +244,7 @@ func (d *Draft) MatchesFiles(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-func (m *fileMerger) openInput(ctx context.Context, seg *Segment) (*segmentFile, error) {
+func (m *fileMerger) openInput(ctx context.Context, seg *store.Segment) (*segmentFile, error) {
 	if m.draft != nil && m.draft.acquire() {
 		return m.draft, nil
 	}
@@ -253,7 +253,7 @@ func (m *fileMerger) openInput(ctx context.Context, seg *Segment) (*segmentFile,
 
 // selectParts drops the parts outside m.within, whose numbers then lie outside m.parts.
 func (m *fileMerger) selectParts() error {
-	if m.within == (Range{}) {
+	if m.within == (store.Range{}) {
 		return nil
 	}
 	lo := slices.IndexFunc(m.parts, func(p part) bool { return p.From == m.within.From })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,7 +19,7 @@ func (s *Store) PackRows(ctx context.Context, number, expected uint64, next RowS
 		return nil, err
 	}
 	defer s.putEncoder(enc)
-	m := &fileMerger{store: s, enc: enc, inputs: []Segment{{}}, parts: []part{{From: number - 1, To: number}}}
+	m := &fileMerger{store: s, enc: enc, inputs: []store.Segment{{}}, parts: []part{{From: number - 1, To: number}}}
 	m.group = groupBuilder{rowsTarget: objectGroupRows(min(expected, objectRowsMax)), partRows: make([]uint64, 1)}
 	return s.newDraft(func(path string) error {
 		return s.fillTemp(path, func(w io.Writer) error {
@@ -36,7 +37,7 @@ func (m *fileMerger) copyRows(ctx context.Context, next RowSource) error {
 	m.begin()
 	m.group.reset()
 	p := &m.parts[0]
-	digest := newDigester(m.store.cfg.Namespace, 0, Range{From: p.From, To: p.To}, digestBufBytes)
+	digest := newDigester(m.store.cfg.Namespace, 0, store.Range{From: p.From, To: p.To}, digestBufBytes)
 	for p.Rows < objectRowsMax {
 		device, sensor, row, err := next()
 		if err == io.EOF { // a wrapped one is a broken connection

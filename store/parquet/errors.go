@@ -55,8 +55,8 @@ func (e *DigestError) Error() string {
 // without being the same range. Nothing was written.
 type OverlapError struct {
 	Shard telemetry.ShardID
-	Range Range
-	Have  Range
+	Range store.Range
+	Have  store.Range
 }
 
 func (e *OverlapError) Error() string {
@@ -79,7 +79,7 @@ func (e *BatchError) Error() string {
 // the answer would lack rows. It matches store.ErrUnavailable.
 type IncompleteError struct {
 	Shard   telemetry.ShardID
-	Missing []Range // ascending, never empty
+	Missing []store.Range // ascending, never empty
 }
 
 func (e *IncompleteError) Error() string {

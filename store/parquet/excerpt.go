@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // Extracting a flush decodes its whole file. The feed therefore reads a large object through excerpts of consecutive flushes,
@@ -19,13 +20,13 @@ const (
 type partsReader func(f *segmentFile, parts []part, lo, hi int) error
 
 // throughExcerpt returns a reader that passes only the first excerpt of an object on to read.
-func (s *Store) throughExcerpt(ctx context.Context, seg *Segment, read partsReader) partsReader {
+func (s *Store) throughExcerpt(ctx context.Context, seg *store.Segment, read partsReader) partsReader {
 	if seg.Object == nil || seg.Rows <= excerptRowsMin {
 		return read
 	}
 	return func(f *segmentFile, parts []part, lo, hi int) error {
 		first, end := excerptAround(parts, lo, max(excerptRowsMin, seg.Rows/excerptsMax))
-		excerpt, done, err := s.openExcerpt(ctx, seg, f, Range{From: parts[first].From, To: parts[end-1].To})
+		excerpt, done, err := s.openExcerpt(ctx, seg, f, store.Range{From: parts[first].From, To: parts[end-1].To})
 		if err != nil {
 			return err
 		}
@@ -45,7 +46,7 @@ func excerptAround(parts []part, wanted int, rowsMin uint64) (first, end int) {
 	return first, end
 }
 
-func (s *Store) openExcerpt(ctx context.Context, seg *Segment, object *segmentFile, r Range) (_ *segmentFile, done func(), _ error) {
+func (s *Store) openExcerpt(ctx context.Context, seg *store.Segment, object *segmentFile, r store.Range) (_ *segmentFile, done func(), _ error) {
 	key := rangecache.Extent{Key: seg.Object.Key() + r.String(), Version: objectOf(seg).Sum}
 	if cached := s.cfg.Tier.Objects.Open(key); cached != nil {
 		if f, err := newSegmentFile(cachedFile{cached}); err == nil {
@@ -55,7 +56,7 @@ func (s *Store) openExcerpt(ctx context.Context, seg *Segment, object *segmentFi
 			f.release()
 		}
 	}
-	d, err := s.mergeDraft(ctx, fileMerger{inputs: []Segment{*seg}, draft: object, within: r, excerpt: true})
+	d, err := s.mergeDraft(ctx, fileMerger{inputs: []store.Segment{*seg}, draft: object, within: r, excerpt: true})
 	if err != nil {
 		return nil, nil, err
 	}

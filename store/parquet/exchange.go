@@ -7,25 +7,26 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Open gives the bytes of a segment's file. The caller closes the stream.
 // ErrNotFound when there is no such segment.
-func (s *Store) Open(shard telemetry.ShardID, from, to uint64) (io.ReadCloser, Segment, error) {
+func (s *Store) Open(shard telemetry.ShardID, from, to uint64) (io.ReadCloser, store.Segment, error) {
 	done, err := s.begin()
 	if err != nil {
-		return nil, Segment{}, err
+		return nil, store.Segment{}, err
 	}
 	defer done()
-	r := Range{From: from, To: to}
+	r := store.Range{From: from, To: to}
 	seg, same, _ := s.index.find(shard, r)
 	if !same || seg.Expired {
-		return nil, Segment{}, fmt.Errorf("open segment %v of shard %d: %w", r, shard, ErrNotFound)
+		return nil, store.Segment{}, fmt.Errorf("open segment %v of shard %d: %w", r, shard, ErrNotFound)
 	}
 	f, err := s.openRaw(context.Background(), &seg)
 	if err != nil {
-		return nil, Segment{}, err
+		return nil, store.Segment{}, err
 	}
 	return struct {
 		io.Reader
@@ -39,7 +40,7 @@ func (s *Store) Open(shard telemetry.ShardID, from, to uint64) (io.ReadCloser, S
 // a CorruptError or DigestError and leaves nothing. A range that is here with
 // the same digest needs nothing: r is not read. An expired range has no file, r may
 // be nil.
-func (s *Store) Install(ctx context.Context, seg Segment, r io.Reader) error {
+func (s *Store) Install(ctx context.Context, seg store.Segment, r io.Reader) error {
 	done, err := s.begin()
 	if err != nil {
 		return err
@@ -50,7 +51,7 @@ func (s *Store) Install(ctx context.Context, seg Segment, r io.Reader) error {
 		return err
 	}
 	defer end()
-	var displaced []Segment
+	var displaced []store.Segment
 	var present bool
 	if seg.Rolled {
 		displaced, present = s.overlapping(&seg)
@@ -79,7 +80,7 @@ func (s *Store) Install(ctx context.Context, seg Segment, r io.Reader) error {
 }
 
 // receive copies a peer's file and verifies the copy.
-func (s *Store) receive(ctx context.Context, seg *Segment, f io.Writer, r io.Reader) error {
+func (s *Store) receive(ctx context.Context, seg *store.Segment, f io.Writer, r io.Reader) error {
 	n, err := io.Copy(f, io.LimitReader(r, seg.Bytes+1))
 	if err != nil {
 		return fmt.Errorf("receive: %w", err)
@@ -98,7 +99,7 @@ func (s *Store) receive(ctx context.Context, seg *Segment, f io.Writer, r io.Rea
 // Verify reads a segment's file whole and compares every checksum and the
 // digest of its rows. A CorruptError says what is wrong; SetAside the segment
 // then, and Install it from a peer.
-func (s *Store) Verify(ctx context.Context, seg Segment) error {
+func (s *Store) Verify(ctx context.Context, seg store.Segment) error {
 	done, err := s.begin()
 	if err != nil {
 		return err
@@ -107,7 +108,7 @@ func (s *Store) Verify(ctx context.Context, seg Segment) error {
 	return s.verifyPaced(ctx, seg, nil)
 }
 
-func (s *Store) verifyPaced(ctx context.Context, seg Segment, pace func(context.Context, int64) error) error {
+func (s *Store) verifyPaced(ctx context.Context, seg store.Segment, pace func(context.Context, int64) error) error {
 	have, same, _ := s.index.find(seg.Shard, seg.Range())
 	if !same {
 		return fmt.Errorf("verify segment %v of shard %d: %w", seg.Range(), seg.Shard, ErrNotFound)
@@ -128,7 +129,7 @@ func (s *Store) verifyPaced(ctx context.Context, seg Segment, pace func(context.
 
 // verify reads all of an open file, which it closes: every block, and the digest
 // of every part from its rows, one page of them in memory.
-func (s *Store) verify(ctx context.Context, seg *Segment, raw vfs.File, pace func(context.Context, int64) error) error {
+func (s *Store) verify(ctx context.Context, seg *store.Segment, raw vfs.File, pace func(context.Context, int64) error) error {
 	f, err := s.parse(seg, raw)
 	if err != nil {
 		return err
@@ -147,11 +148,11 @@ func (s *Store) verify(ctx context.Context, seg *Segment, raw vfs.File, pace fun
 	return nil
 }
 
-func (s *Store) verifyRows(ctx context.Context, seg *Segment, c *cursor, visit func(*head)) error {
+func (s *Store) verifyRows(ctx context.Context, seg *store.Segment, c *cursor, visit func(*head)) error {
 	parts := c.table.parts
 	digests, again := make([]*digester, len(parts)), make([]part, len(parts))
 	for i := range parts {
-		digests[i] = newDigester(s.cfg.Namespace, seg.Shard, Range{From: parts[i].From, To: parts[i].To}, digestPartBytes)
+		digests[i] = newDigester(s.cfg.Namespace, seg.Shard, store.Range{From: parts[i].From, To: parts[i].To}, digestPartBytes)
 	}
 	var device, sensor string
 	last := int64(math.MinInt64)
@@ -201,7 +202,7 @@ func (p *part) count(r *telemetry.Row) {
 }
 
 // damage is err as a CorruptError, unless the caller gave up.
-func (s *Store) damage(ctx context.Context, seg *Segment, err error) error {
+func (s *Store) damage(ctx context.Context, seg *store.Segment, err error) error {
 	if ctx.Err() != nil && seg.Object == nil {
 		return fmt.Errorf("verify segment %v of shard %d: %w", seg.Range(), seg.Shard, ctx.Err())
 	}
@@ -227,7 +228,7 @@ func (s *Store) Each(ctx context.Context, shard telemetry.ShardID, give func(*te
 		if err != nil {
 			return err
 		}
-		err = s.extract(ctx, &seg, f, seg.Range(), func(b *telemetry.Batch, _ Segment) error { return give(b) })
+		err = s.extract(ctx, &seg, f, seg.Range(), func(b *telemetry.Batch, _ store.Segment) error { return give(b) })
 		f.release()
 		if err != nil {
 			return fmt.Errorf("read segment %v of shard %d: %w", seg.Range(), shard, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,7 +33,7 @@ const (
 // expiredBytesMax is more than such a line can take.
 const expiredBytesMax = 512
 
-func expiredLine(namespace uint32, seg *Segment) []byte {
+func expiredLine(namespace uint32, seg *store.Segment) []byte {
 	version := expiredVersion
 	if seg.Tiered {
 		version = tieredVersion
@@ -42,27 +43,27 @@ func expiredLine(namespace uint32, seg *Segment) []byte {
 }
 
 // readExpired reads an open file, which it closes.
-func (s *Store) readExpired(f vfs.File, shard telemetry.ShardID, r Range) (Segment, error) {
+func (s *Store) readExpired(f vfs.File, shard telemetry.ShardID, r store.Range) (store.Segment, error) {
 	b, err := io.ReadAll(io.NewSectionReader(f, 0, expiredBytesMax))
 	if cerr := f.Close(); err == nil {
 		err = cerr
 	}
 	if err != nil {
-		return Segment{}, fmt.Errorf("read: %w", err)
+		return store.Segment{}, fmt.Errorf("read: %w", err)
 	}
-	seg := Segment{Shard: shard, From: r.From, To: r.To, Expired: true, Bytes: int64(len(b))}
+	seg := store.Segment{Shard: shard, From: r.From, To: r.To, Expired: true, Bytes: int64(len(b))}
 	var version, ns, id uint32
 	var from, to uint64
 	n, err := fmt.Sscanf(string(b), expiredFormat, &version, &ns, &id, &from, &to, &seg.MaxReceived)
 	if line, seal, _ := bytes.Cut(b, []byte("seal ")); version > tieredVersion && string(seal) == fmt.Sprintf("%016x\n", xxh3.Hash(line)) {
-		return Segment{}, format.Check("it", version, expiredVersion, tieredVersion)
+		return store.Segment{}, format.Check("it", version, expiredVersion, tieredVersion)
 	}
 	if err != nil || n != 6 {
-		return Segment{}, errors.New("not an expired-range record")
+		return store.Segment{}, errors.New("not an expired-range record")
 	}
 	seg.Tiered = version == tieredVersion
 	if string(b) != string(expiredLine(s.cfg.Namespace, &seg)) {
-		return Segment{}, fmt.Errorf("it is not the record of namespace %d shard %d range %v", s.cfg.Namespace, shard, r)
+		return store.Segment{}, fmt.Errorf("it is not the record of namespace %d shard %d range %v", s.cfg.Namespace, shard, r)
 	}
 	return seg, nil
 }
@@ -90,7 +91,7 @@ func (s *Store) Expire(ctx context.Context, shard telemetry.ShardID, now time.Ti
 	if len(old) == 0 {
 		return false, nil
 	}
-	seg := Segment{Shard: shard, To: old[len(old)-1].To, Expired: true}
+	seg := store.Segment{Shard: shard, To: old[len(old)-1].To, Expired: true}
 	rows := uint64(0)
 	for i := range old {
 		seg.MaxReceived = max(seg.MaxReceived, old[i].MaxReceived)
@@ -110,7 +111,7 @@ func (s *Store) Expire(ctx context.Context, shard telemetry.ShardID, now time.Ti
 
 // expired are the segments to be replaced by one record: a prefix of the log
 // without gaps in which at least one has rows, all of windows that are over.
-func (s *Store) expired(list []Segment, now time.Time) []Segment {
+func (s *Store) expired(list []store.Segment, now time.Time) []store.Segment {
 	at, n := uint64(0), 0
 	for i := range list {
 		seg := &list[i]
@@ -139,17 +140,17 @@ func (s *Store) retention() time.Duration {
 }
 
 // due is when the retention of a file with rows is over.
-func (s *Store) due(seg *Segment) time.Time {
+func (s *Store) due(seg *store.Segment) time.Time {
 	return time.UnixMicro((s.window(seg)+1)*s.cfg.window().Microseconds() + cmp.Or(s.retention(), math.MaxInt64).Microseconds()) // it may just have become unlimited
 }
 
-func (s *Store) over(seg *Segment, now time.Time) bool {
+func (s *Store) over(seg *store.Segment, now time.Time) bool {
 	return s.due(seg).UnixMicro() <= clock.Micros(now)
 }
 
 // Overdue is a file that is here although its retention is over.
 type Overdue struct {
-	Segment
+	store.Segment
 	Due time.Time
 }
 
@@ -169,7 +170,7 @@ func (s *Store) Overdue(now time.Time) (out []Overdue) {
 	return out
 }
 
-func (s *Store) writeExpired(seg *Segment) error {
+func (s *Store) writeExpired(seg *store.Segment) error {
 	line := expiredLine(s.cfg.Namespace, seg)
 	seg.Bytes = int64(len(line))
 	return s.commit(seg, func(f io.Writer) error {
@@ -180,7 +181,7 @@ func (s *Store) writeExpired(seg *Segment) error {
 
 // installExpired takes a peer's word that a range has expired; only where this
 // store would have let go of it too. The turn is held.
-func (s *Store) installExpired(seg *Segment) error {
+func (s *Store) installExpired(seg *store.Segment) error {
 	window := s.cfg.window().Microseconds()
 	keep := s.retention()
 	retained := keep == 0 || (seg.MaxReceived/window)*window+keep.Microseconds() > s.now().UnixMicro()
@@ -188,7 +189,7 @@ func (s *Store) installExpired(seg *Segment) error {
 		return fmt.Errorf("range %v of shard %d (rows received up to %s) has expired on the peer, but not under the local retention of %v: set the same store.retention on all nodes",
 			seg.Range(), seg.Shard, time.UnixMicro(seg.MaxReceived).UTC().Format(time.RFC3339), keep)
 	}
-	own := Segment{Shard: seg.Shard, From: seg.From, To: seg.To, MaxReceived: seg.MaxReceived, Expired: true, Tiered: seg.Tiered}
+	own := store.Segment{Shard: seg.Shard, From: seg.From, To: seg.To, MaxReceived: seg.MaxReceived, Expired: true, Tiered: seg.Tiered}
 	if err := s.writeExpired(&own); err != nil {
 		return fmt.Errorf("install expired range %v of shard %d: %w", seg.Range(), seg.Shard, err)
 	}
@@ -198,19 +199,19 @@ func (s *Store) installExpired(seg *Segment) error {
 }
 
 // probeExpired reads the record behind a name.
-func (s *Store) probeExpired(shard telemetry.ShardID, r Range) (Segment, error) {
-	want := Segment{Shard: shard, From: r.From, To: r.To, Expired: true}
+func (s *Store) probeExpired(shard telemetry.ShardID, r store.Range) (store.Segment, error) {
+	want := store.Segment{Shard: shard, From: r.From, To: r.To, Expired: true}
 	path := s.segmentPath(&want)
 	f, err := s.fs.OpenRead(path)
 	if err != nil {
-		return Segment{}, fmt.Errorf("open record of an expired range: %w", err)
+		return store.Segment{}, fmt.Errorf("open record of an expired range: %w", err)
 	}
 	seg, err := s.readExpired(f, shard, r)
 	if errors.Is(err, format.ErrVersion) { // no damage
-		return Segment{}, fmt.Errorf("%s: %w", path, err)
+		return store.Segment{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Segment{}, &CorruptError{Path: path, Shard: shard, From: r.From, To: r.To, Err: err}
+		return store.Segment{}, &CorruptError{Path: path, Shard: shard, From: r.From, To: r.To, Err: err}
 	}
 	return seg, err
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -14,7 +15,7 @@ import (
 // as it is, of a compacted file that reaches beyond it the flushes inside as files
 // of their own, and what has expired as a segment without a file (nil reader). The
 // peer Installs them in this order. A file with rollups is always sent whole. An error of send ends it.
-func (s *Store) Export(ctx context.Context, shard telemetry.ShardID, want Range, send func(Segment, io.Reader) error) error {
+func (s *Store) Export(ctx context.Context, shard telemetry.ShardID, want store.Range, send func(store.Segment, io.Reader) error) error {
 	done, err := s.begin()
 	if err != nil {
 		return err
@@ -32,7 +33,7 @@ func (s *Store) Export(ctx context.Context, shard telemetry.ShardID, want Range,
 	return nil
 }
 
-func (s *Store) exportOne(ctx context.Context, seg *Segment, want Range, send func(Segment, io.Reader) error) error {
+func (s *Store) exportOne(ctx context.Context, seg *store.Segment, want store.Range, send func(store.Segment, io.Reader) error) error {
 	if seg.Expired {
 		clipped := *seg
 		clipped.From, clipped.To, clipped.Bytes = max(seg.From, want.From), min(seg.To, want.To), 0
@@ -60,7 +61,7 @@ func (s *Store) exportOne(ctx context.Context, seg *Segment, want Range, send fu
 		return err
 	}
 	defer s.putEncoder(enc)
-	return s.extract(ctx, seg, f, want, func(b *telemetry.Batch, one Segment) error {
+	return s.extract(ctx, seg, f, want, func(b *telemetry.Batch, one store.Segment) error {
 		one.Erased = seg.Erased
 		file, err := enc.encode(b, &metadata{Segment: one, Namespace: s.cfg.Namespace})
 		if err != nil {
@@ -77,13 +78,13 @@ const extractRowsMax = 1 << 20
 
 // extract gives the flushes of a file that lie inside a range, in their order,
 // each as the batch that it was and verified by its digest.
-func (s *Store) extract(ctx context.Context, seg *Segment, f *segmentFile, want Range, give func(*telemetry.Batch, Segment) error) error {
+func (s *Store) extract(ctx context.Context, seg *store.Segment, f *segmentFile, want store.Range, give func(*telemetry.Batch, store.Segment) error) error {
 	t, err := (&decoder{zstd: s.zstd}).parts(f)
 	if err != nil {
 		return s.corrupt(seg, err)
 	}
 	for lo := 0; lo < len(t.parts); {
-		if !want.Contains(Range{From: t.parts[lo].From, To: t.parts[lo].To}) {
+		if !want.Contains(store.Range{From: t.parts[lo].From, To: t.parts[lo].To}) {
 			lo++
 			continue
 		}

@@ -27,7 +27,7 @@ type scenario struct {
 	early, late []*telemetry.Batch // of shard 1; the late ones are a day younger
 	dropped     *telemetry.Batch
 	peer        []byte
-	peerSeg     Segment
+	peerSeg     store.Segment
 }
 
 func newScenario(t testing.TB) *scenario {
@@ -49,9 +49,9 @@ func newScenario(t testing.TB) *scenario {
 }
 
 // promises are the segments that have to be there.
-type promises []Segment
+type promises []store.Segment
 
-func (p *promises) keep(seg Segment, err error) error {
+func (p *promises) keep(seg store.Segment, err error) error {
 	if err == nil {
 		*p = append(*p, seg)
 	}
@@ -60,7 +60,7 @@ func (p *promises) keep(seg Segment, err error) error {
 
 // release takes promises back, before what they are about is removed.
 func (p *promises) release(shard telemetry.ShardID, to uint64) {
-	*p = slices.DeleteFunc(slices.Clone(*p), func(seg Segment) bool { return seg.Shard == shard && seg.To <= to })
+	*p = slices.DeleteFunc(slices.Clone(*p), func(seg store.Segment) bool { return seg.Shard == shard && seg.To <= to })
 }
 
 func (c *scenario) open(fsys vfs.FS) (*Store, error) {
@@ -91,7 +91,7 @@ func (c *scenario) run(t testing.TB, s *Store, p *promises) error {
 	got, _, err := s.Read(t.Context(), 1, 5, q)
 	if did(err); err == nil {
 		left := slices.DeleteFunc(slices.Concat(c.early, c.late), func(b *telemetry.Batch) bool {
-			have, _ := s.index.covering(1, Range{From: b.From, To: b.To})
+			have, _ := s.index.covering(1, store.Range{From: b.From, To: b.To})
 			return have.Expired
 		})
 		if want := (&model{batches: left}).read(q, 5); !samePoints(got, want) {
@@ -107,7 +107,7 @@ func (c *scenario) run(t testing.TB, s *Store, p *promises) error {
 	p.release(1, 3)
 	_, err = s.Expire(t.Context(), 1, time.UnixMicro(t0).Add(retention+24*time.Hour))
 	did(err)
-	expired := Segment{Shard: 3, To: 9, MaxReceived: t0 - 86400e6, Expired: true}
+	expired := store.Segment{Shard: 3, To: 9, MaxReceived: t0 - 86400e6, Expired: true}
 	did(p.keep(expired, s.Install(t.Context(), expired, nil)))
 	_, err = s.Write(t.Context(), c.dropped)
 	did(errors.Join(err, s.Drop(4), s.reap(t.Context())))

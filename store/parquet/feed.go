@@ -12,11 +12,11 @@ import (
 
 // ReadFeed implements tail.Store. It returns consecutive flushes of one file.
 func (s *Store) ReadFeed(ctx context.Context, shard telemetry.ShardID, from, upTo uint64, _ telemetry.Watermarks, rowsMax int) (batches []*telemetry.Batch, to uint64, err error) {
-	err = s.feedSegments(ctx, shard, from, upTo, func(list []Segment) error {
+	err = s.feedSegments(ctx, shard, from, upTo, func(list []store.Segment) error {
 		seg := &list[0]
 		switch {
 		case seg.From > from:
-			return &IncompleteError{Shard: shard, Missing: []Range{{From: from, To: seg.From}}}
+			return &IncompleteError{Shard: shard, Missing: []store.Range{{From: from, To: seg.From}}}
 		case seg.Expired:
 			return &store.DroppedError{To: seg.To}
 		}
@@ -39,7 +39,7 @@ func (s *Store) ReadFeed(ctx context.Context, shard telemetry.ShardID, from, upT
 
 // CountFeed implements tail.Store.
 func (s *Store) CountFeed(ctx context.Context, shard telemetry.ShardID, from, upTo uint64) (rows uint64, err error) {
-	err = s.feedSegments(ctx, shard, from, upTo, func(list []Segment) (err error) {
+	err = s.feedSegments(ctx, shard, from, upTo, func(list []store.Segment) (err error) {
 		rows = 0
 		for i := 0; i < len(list) && err == nil; i++ {
 			seg := &list[i]
@@ -60,7 +60,7 @@ func (s *Store) CountFeed(ctx context.Context, shard telemetry.ShardID, from, up
 }
 
 // feedSegments calls read with the segments that overlap (from, upTo], and again if one is replaced meanwhile.
-func (s *Store) feedSegments(ctx context.Context, shard telemetry.ShardID, from, upTo uint64, read func([]Segment) error) error {
+func (s *Store) feedSegments(ctx context.Context, shard telemetry.ShardID, from, upTo uint64, read func([]store.Segment) error) error {
 	done, err := s.begin()
 	if err != nil {
 		return err
@@ -68,14 +68,14 @@ func (s *Store) feedSegments(ctx context.Context, shard telemetry.ShardID, from,
 	defer done()
 	defer s.retired.enter()()
 	for range readAttempts {
-		var list []Segment
-		if list, err = s.withObjects(ctx, shard, s.index.segments(shard), objectsIn(Range{From: from, To: upTo})); err != nil {
+		var list []store.Segment
+		if list, err = s.withObjects(ctx, shard, s.index.segments(shard), objectsIn(store.Range{From: from, To: upTo})); err != nil {
 			return err
 		}
 		list = list[sort.Search(len(list), func(i int) bool { return list[i].To > from }):]
 		list = list[:sort.Search(len(list), func(i int) bool { return list[i].From >= upTo })]
 		if len(list) == 0 {
-			return &IncompleteError{Shard: shard, Missing: []Range{{From: from, To: upTo}}}
+			return &IncompleteError{Shard: shard, Missing: []store.Range{{From: from, To: upTo}}}
 		}
 		if err = read(list); !errors.Is(err, ErrNotFound) {
 			return err
@@ -85,7 +85,7 @@ func (s *Store) feedSegments(ctx context.Context, shard telemetry.ShardID, from,
 }
 
 // feedParts opens a segment. Its parts [lo, hi) overlap (from, upTo].
-func (s *Store) feedParts(ctx context.Context, seg *Segment, from, upTo uint64, read partsReader) error {
+func (s *Store) feedParts(ctx context.Context, seg *store.Segment, from, upTo uint64, read partsReader) error {
 	f, err := s.file(ctx, seg)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -43,7 +44,7 @@ func BenchmarkLargeFleet(b *testing.B) {
 	for b.Loop() {
 		s := newStore(b)
 		s.compactPace = newPace(1 << 40)
-		var list []Segment
+		var list []store.Segment
 		began := cpuTime(b)
 		for _, batch := range batches {
 			seg, err := s.Write(b.Context(), batch)

@@ -12,7 +12,7 @@ import (
 
 // foldBuckets aggregates the rows of some segments and fresh readings. Summaries are used optimistically: if one turns
 // out to overlap another source, the query starts again and decodes that page.
-func (s *Store) foldBuckets(ctx context.Context, list []Segment, q store.Aggregate, fresh []store.Point) ([]store.Bucket, error) {
+func (s *Store) foldBuckets(ctx context.Context, list []store.Segment, q store.Aggregate, fresh []store.Point) ([]store.Bucket, error) {
 	if q.After != nil {
 		q.From = max(q.From, q.After.Start)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	versions "github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -70,7 +71,7 @@ const (
 
 // metadata is what the footer says in Sluice's own entries.
 type metadata struct {
-	Segment
+	store.Segment
 	Namespace     uint32
 	ExtraOffset   int64
 	ExtraBytes    int64 // 0: the batch has neither updates nor anomalies

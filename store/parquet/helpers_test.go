@@ -178,7 +178,7 @@ func files(t testing.TB, dir string) []string {
 
 // Load decodes one flush, a segment or a part of a compacted one, into the batch that it
 // was written from (without the term).
-func (s *Store) Load(ctx context.Context, seg Segment) (*telemetry.Batch, error) {
+func (s *Store) Load(ctx context.Context, seg store.Segment) (*telemetry.Batch, error) {
 	done, err := s.begin()
 	if err != nil {
 		return nil, err
@@ -195,7 +195,7 @@ func (s *Store) Load(ctx context.Context, seg Segment) (*telemetry.Batch, error)
 	}
 	defer f.release()
 	var batch *telemetry.Batch
-	err = s.extract(ctx, &have, f, seg.Range(), func(b *telemetry.Batch, _ Segment) error {
+	err = s.extract(ctx, &have, f, seg.Range(), func(b *telemetry.Batch, _ store.Segment) error {
 		batch = b
 		return nil
 	})

@@ -55,7 +55,7 @@ func (s *Store) known(ctx context.Context, b *telemetry.Batch) ([]bool, error) {
 	if err := f.segments(ctx, list); err != nil {
 		return nil, err
 	}
-	if err := f.findInTier(ctx, slices.DeleteFunc(slices.Clone(all), func(seg Segment) bool { return seg.Object == nil })); err != nil {
+	if err := f.findInTier(ctx, slices.DeleteFunc(slices.Clone(all), func(seg store.Segment) bool { return seg.Object == nil })); err != nil {
 		return nil, err
 	}
 	if f.rolled > 0 {
@@ -91,7 +91,7 @@ func (s *Store) newFinder(b *telemetry.Batch) *finder {
 	return f
 }
 
-func (f *finder) segments(ctx context.Context, list []Segment) error {
+func (f *finder) segments(ctx context.Context, list []store.Segment) error {
 	for i := range list {
 		if i%prefetchMax == 0 {
 			f.readAhead(ctx, list[i:min(i+prefetchMax, len(list))])
@@ -114,7 +114,7 @@ func (f *finder) segments(ctx context.Context, list []Segment) error {
 
 // inSpans reports whether a file may have rows at the times of the batch. The batch can have a wrong clock too, so each of
 // its own spans is compared.
-func (f *finder) inSpans(seg *Segment) bool {
+func (f *finder) inSpans(seg *store.Segment) bool {
 	if f.store.index.spansOf(seg.Shard).files[spansKeyOf(seg)] == nil {
 		return true
 	}
@@ -131,7 +131,7 @@ func (f *finder) inSpans(seg *Segment) bool {
 	})
 }
 
-func (f *finder) segment(ctx context.Context, seg *Segment) error {
+func (f *finder) segment(ctx context.Context, seg *store.Segment) error {
 	file, err := f.store.file(ctx, seg)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -43,12 +44,12 @@ func (f *finder) objectsOfBatch() objectFilter {
 
 // findInTier searches objects for a flush. A failure is returned only if they have rollups, with which queries could not
 // recognize a duplicate, or if they belong to a database, whose aggregates would count it.
-func (f *finder) findInTier(ctx context.Context, objects []Segment) error {
+func (f *finder) findInTier(ctx context.Context, objects []store.Segment) error {
 	if len(objects) == 0 {
 		return nil
 	}
 	s, shard := f.store, f.batch.Shard
-	if slices.ContainsFunc(objects, func(seg Segment) bool { return seg.Rolled }) {
+	if slices.ContainsFunc(objects, func(seg store.Segment) bool { return seg.Rolled }) {
 		return f.segments(ctx, objects)
 	}
 	began := time.Now()
@@ -94,7 +95,7 @@ func (d *Draft) Deduplicate(ctx context.Context, objects []*tier.Object, deletio
 	if slices.Max(search.found) == 0 {
 		return nil
 	}
-	return d.rewrite(ctx, Range{}, &erasure{upTo: max(d.file.meta.Erased, 1), rows: search.found})
+	return d.rewrite(ctx, store.Range{}, &erasure{upTo: max(d.file.meta.Erased, 1), rows: search.found})
 }
 
 // duplicateSearch is one call of Deduplicate.
@@ -165,7 +166,7 @@ func (s *duplicateSearch) lookUp(ctx context.Context, b *telemetry.Batch) error 
 	f := s.store.newFinder(b)
 	defer s.store.decoders.Put(f.decoder)
 	f.gone = s.deleted.gone
-	var list []Segment
+	var list []store.Segment
 	filter := f.objectsOfBatch()
 	for _, o := range s.objects {
 		if minTime, maxTime, needed := filter(o); needed {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -79,7 +80,7 @@ func (s *Store) mayCompact(shard telemetry.ShardID, load background.Load) bool {
 	if len(inputs) == 0 {
 		return false
 	}
-	first := slices.IndexFunc(list, func(seg Segment) bool { return seg.From == inputs[0].From })
+	first := slices.IndexFunc(list, func(seg store.Segment) bool { return seg.From == inputs[0].From })
 	return len(list)-first >= load.Patience()*compactFilesMin
 }
 
@@ -137,7 +138,7 @@ func (s *Store) scrub(ctx context.Context, load func() background.Load) {
 }
 
 // scrubOne reports whether the file is whole. An error says nothing about it.
-func (s *Store) scrubOne(ctx context.Context, seg Segment) (whole bool, err error) {
+func (s *Store) scrubOne(ctx context.Context, seg store.Segment) (whole bool, err error) {
 	done, err := s.begin()
 	if err != nil {
 		return false, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/reuse"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -14,7 +15,7 @@ import (
 // of each and one row group of the result. It checks the rows that pass, so that damage is found and never written again.
 type fileMerger struct {
 	store   *Store
-	inputs  []Segment
+	inputs  []store.Segment
 	heads   []*cursor // in the order of inputs
 	enc     *encoder
 	out     func([]byte) error
@@ -26,7 +27,7 @@ type fileMerger struct {
 	rows    []int64      // raw size of each
 	without *erasure     // nil: every row stays
 	roller  *roller      // nil: none expires
-	within  Range        // the parts to keep; zero keeps all
+	within  store.Range  // the parts to keep; zero keeps all
 	draft   *segmentFile // not nil: the only input, which is not in the store
 	excerpt bool         // the feed waits for the result, and ignores its rollups
 
@@ -82,7 +83,7 @@ func (m *fileMerger) open(ctx context.Context, pace func(context.Context, int64)
 		return nil
 	}
 	for i := range m.parts {
-		r := Range{From: m.parts[i].From, To: m.parts[i].To}
+		r := store.Range{From: m.parts[i].From, To: m.parts[i].To}
 		m.digests = append(m.digests, newDigester(m.store.cfg.Namespace, m.inputs[0].Shard, r, digestPartBytes))
 	}
 	if m.without != nil {
@@ -109,7 +110,7 @@ func (m *fileMerger) begin() {
 }
 
 // run writes the merged file and returns its segment.
-func (m *fileMerger) run(ctx context.Context) (Segment, error) {
+func (m *fileMerger) run(ctx context.Context) (store.Segment, error) {
 	m.begin()
 	var rows uint64
 	for i := range m.inputs {
@@ -122,24 +123,24 @@ func (m *fileMerger) run(ctx context.Context) (Segment, error) {
 	m.group.reset()
 	for _, c := range m.heads {
 		if _, err := c.ready(ctx); err != nil {
-			return Segment{}, m.fault(ctx, c, err)
+			return store.Segment{}, m.fault(ctx, c, err)
 		}
 	}
 	for have := m.nextDevice(); len(have) > 0; have = m.nextDevice() {
 		if err := m.device(ctx, have); err != nil {
-			return Segment{}, err
+			return store.Segment{}, err
 		}
 	}
 	if m.roller != nil {
 		if err := m.roller.endDevice(); err != nil {
-			return Segment{}, err
+			return store.Segment{}, err
 		}
 	}
 	if err := m.endGroup(); err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	if !m.byDigest && !m.sumsMatch() {
-		return Segment{}, errRowSum
+		return store.Segment{}, errRowSum
 	}
 	return m.finish(ctx)
 }
@@ -373,7 +374,7 @@ func (m *fileMerger) handOn() error {
 }
 
 // finish writes what is behind the rows.
-func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
+func (m *fileMerger) finish(ctx context.Context) (store.Segment, error) {
 	e := m.enc
 	table := partsTable{}
 	for i, line := range m.lines {
@@ -382,12 +383,12 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 	}
 	for _, c := range m.heads {
 		if err := m.extras(ctx, c); err != nil {
-			return Segment{}, err
+			return store.Segment{}, err
 		}
 	}
 	table.parts = m.parts
 	shard, ns := m.inputs[0].Shard, m.store.cfg.Namespace
-	meta := metadata{Namespace: ns, Segment: Segment{Shard: shard, From: m.parts[0].From, To: m.parts[len(m.parts)-1].To, Parts: len(m.parts)}}
+	meta := metadata{Namespace: ns, Segment: store.Segment{Shard: shard, From: m.parts[0].From, To: m.parts[len(m.parts)-1].To, Parts: len(m.parts)}}
 	meta.RowSum = e.rowSum.sum
 	meta.Summaries = e.writeSummaries()
 	meta.Alerts = e.writeAlerts()
@@ -411,15 +412,15 @@ func (m *fileMerger) finish(ctx context.Context) (Segment, error) {
 		meta.PartsBytes = e.at() - meta.PartsOffset
 	}
 	if err := e.pageIndex(); err != nil { // last, so that one request gets it with the footer
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	if err := m.handOn(); err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	meta.Body, meta.Blocks = e.base, m.sums.end()
 	var err error
 	if e.out, err = appendFooter(e.out, &meta, e.groups); err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	meta.Bytes = e.at()
 	return meta.Segment, m.out(e.out)

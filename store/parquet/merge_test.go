@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/zhint"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -38,7 +39,7 @@ func irregular(n uint64, devices int) *telemetry.Batch {
 }
 
 // rewriteFooter changes the metadata of a file that the store has not opened yet.
-func rewriteFooter(t *testing.T, s *Store, seg Segment, change func(*metadata)) {
+func rewriteFooter(t *testing.T, s *Store, seg store.Segment, change func(*metadata)) {
 	t.Helper()
 	data, err := os.ReadFile(s.Path(seg))
 	if err != nil {
@@ -111,7 +112,7 @@ func TestCompactionFallsBackToDigests(t *testing.T) {
 			}
 			if !c.damaged {
 				holds(t, s, 1, m)
-			} else if got := s.Missing(1, compactFilesMin); !slices.Equal(got, []Range{changed.Range()}) {
+			} else if got := s.Missing(1, compactFilesMin); !slices.Equal(got, []store.Range{changed.Range()}) {
 				t.Errorf("%v is missing, want %v", got, changed.Range())
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -13,18 +14,18 @@ import (
 func FolderName(shard telemetry.ShardID) string { return dirName(shard) }
 
 // Name is the file name of a segment that holds a range.
-func Name(r Range) string { return fileName(r) }
+func Name(r store.Range) string { return fileName(r) }
 
 // ParseName is the inverse of Name.
-func ParseName(name string) (Range, bool) { return parseFileName(name) }
+func ParseName(name string) (store.Range, bool) { return parseFileName(name) }
 
 // Gaps are the ranges up to upTo that none of have covers, in ascending order.
-func Gaps(have []Range, upTo uint64) []Range {
-	list := make([]Segment, len(have))
+func Gaps(have []store.Range, upTo uint64) []store.Range {
+	list := make([]store.Segment, len(have))
 	for i, r := range have {
-		list[i] = Segment{From: r.From, To: r.To}
+		list[i] = store.Segment{From: r.From, To: r.To}
 	}
-	slices.SortFunc(list, func(a, b Segment) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(list, func(a, b store.Segment) int { return cmp.Compare(a.From, b.From) })
 	return missing(list, upTo)
 }
 

@@ -231,19 +231,19 @@ func (s *Store) requestFooter(ctx context.Context, key string, size int64) (meta
 }
 
 // ProbeObject returns the description in the footer of an object.
-func (s *Store) ProbeObject(ctx context.Context, key string, size int64) (Segment, error) {
+func (s *Store) ProbeObject(ctx context.Context, key string, size int64) (store.Segment, error) {
 	meta, invalid, failed := s.requestFooter(ctx, key, size)
 	switch {
 	case failed != nil:
-		return Segment{}, failed
+		return store.Segment{}, failed
 	case invalid != nil:
-		return Segment{}, fmt.Errorf("%w: %w", ErrObjectDamaged, invalid)
+		return store.Segment{}, fmt.Errorf("%w: %w", ErrObjectDamaged, invalid)
 	}
 	return meta.Segment, nil
 }
 
 // objectOf returns the object that a segment stands for, or nil for a local file.
-func objectOf(seg *Segment) *tier.Object {
+func objectOf(seg *store.Segment) *tier.Object {
 	o, _ := seg.Object.(*tier.Object)
 	return o
 }

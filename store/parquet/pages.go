@@ -33,7 +33,7 @@ func (s *Store) PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint
 		done()
 	}
 	for attempt := 1; ; attempt++ {
-		plan.Covered, err = s.readingOnce(ctx, shard, upTo, objectsWith(r.Devices, r.From, r.To), func(list []Segment) (err error) {
+		plan.Covered, err = s.readingOnce(ctx, shard, upTo, objectsWith(r.Devices, r.From, r.To), func(list []store.Segment) (err error) {
 			plan.Pages, err = sc.listPages(ctx, list)
 			return err
 		})
@@ -71,13 +71,13 @@ type pageRef struct {
 }
 
 type groupKey struct {
-	segment *Segment
+	segment *store.Segment
 	group   int
 }
 
 var errReplaced = fmt.Errorf("%w: %w", scan.ErrStale, store.ErrUnavailable)
 
-func (sc *pageScanner) open(ctx context.Context, seg *Segment) (*segmentFile, error) {
+func (sc *pageScanner) open(ctx context.Context, seg *store.Segment) (*segmentFile, error) {
 	f, err := sc.store.file(ctx, seg)
 	if errors.Is(err, ErrNotFound) && seg.Object == nil {
 		return nil, errReplaced
@@ -86,7 +86,7 @@ func (sc *pageScanner) open(ctx context.Context, seg *Segment) (*segmentFile, er
 }
 
 // keepObject is open for an object, which stays open until another one is needed.
-func (sc *pageScanner) keepObject(ctx context.Context, seg *Segment) (_ *segmentFile, err error) {
+func (sc *pageScanner) keepObject(ctx context.Context, seg *store.Segment) (_ *segmentFile, err error) {
 	if sc.object != nil && sc.object.remote.object == objectOf(seg) {
 		sc.object.remote.ctx = ctx
 		return sc.object, nil
@@ -112,7 +112,7 @@ func (sc *pageScanner) overlaps(minTime, maxTime int64, rolled bool) (start int6
 }
 
 // checkLocal implements scan.Request.Local.
-func (sc *pageScanner) checkLocal(list []Segment) error {
+func (sc *pageScanner) checkLocal(list []store.Segment) error {
 	r := sc.request
 	if !r.Local {
 		return nil
@@ -132,7 +132,7 @@ func (sc *pageScanner) checkLocal(list []Segment) error {
 	return &scan.TieredError{Last: latest}
 }
 
-func (sc *pageScanner) listPages(ctx context.Context, list []Segment) (pages []scan.Page, err error) {
+func (sc *pageScanner) listPages(ctx context.Context, list []store.Segment) (pages []scan.Page, err error) {
 	if err := sc.checkLocal(list); err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (sc *pageScanner) listPages(ctx context.Context, list []Segment) (pages []s
 	return pages, nil
 }
 
-func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *Segment) ([]scan.Page, error) {
+func (sc *pageScanner) appendPages(ctx context.Context, pages []scan.Page, seg *store.Segment) ([]scan.Page, error) {
 	if _, ok := sc.overlaps(seg.MinTime, seg.MaxTime, seg.Rolled); !ok || seg.Rows == 0 {
 		return pages, nil
 	}

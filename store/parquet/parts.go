@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -61,8 +62,8 @@ type partsTable struct {
 	lines []lineage // one per row group
 }
 
-func (p *part) segment(shard telemetry.ShardID) Segment {
-	return Segment{
+func (p *part) segment(shard telemetry.ShardID) store.Segment {
+	return store.Segment{
 		Shard: shard, From: p.From, To: p.To, Rows: p.Rows, Messages: p.Messages, Digest: p.Digest,
 		MinTime: p.MinTime, MaxTime: p.MaxTime, MaxReceived: p.MaxReceived, Parts: 1,
 	}
@@ -156,7 +157,7 @@ func (t *partsTable) check(s *segmentFile) error {
 	if len(t.parts) != m.Parts || len(t.lines) != len(s.groups) {
 		return fmt.Errorf("table of %d parts and %d row groups, expected %d and %d", len(t.parts), len(t.lines), m.Parts, len(s.groups))
 	}
-	sum := Segment{Shard: m.Shard, From: t.parts[0].From, To: t.parts[len(t.parts)-1].To, Parts: m.Parts, Bytes: m.Bytes, Erased: m.Erased, Rolled: m.Rolled}
+	sum := store.Segment{Shard: m.Shard, From: t.parts[0].From, To: t.parts[len(t.parts)-1].To, Parts: m.Parts, Bytes: m.Bytes, Erased: m.Erased, Rolled: m.Rolled}
 	sum.Digest = partsDigest(m.Namespace, m.Shard, t.parts)
 	for i := range t.parts {
 		addPart(&sum, &t.parts[i])
@@ -168,7 +169,7 @@ func (t *partsTable) check(s *segmentFile) error {
 }
 
 // addPart counts a part in.
-func addPart(s *Segment, p *part) {
+func addPart(s *store.Segment, p *part) {
 	if p.Rows > 0 {
 		if s.Rows == 0 {
 			s.MinTime, s.MaxTime, s.MaxReceived = p.MinTime, p.MaxTime, p.MaxReceived

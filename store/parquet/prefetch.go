@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 )
 
 // A request takes as long as reading megabytes. Objects are therefore fetched in whole row groups, many at a time.
@@ -80,7 +81,7 @@ func (s *Store) prefetch(choose func(*prefetcher)) {
 }
 
 // prefetchFooters loads the footers of the objects among some segments.
-func (s *Store) prefetchFooters(ctx context.Context, list []Segment) {
+func (s *Store) prefetchFooters(ctx context.Context, list []store.Segment) {
 	var tasks sync.WaitGroup
 	for i := range list {
 		if o := objectOf(&list[i]); o != nil && !s.hasFooter(o) {
@@ -96,7 +97,7 @@ func (s *Store) hasFooter(o *tier.Object) bool {
 }
 
 // openParsed returns an object whose footer is in memory, or nil. The result is not read, and needs no release.
-func (s *Store) openParsed(ctx context.Context, seg *Segment) *segmentFile {
+func (s *Store) openParsed(ctx context.Context, seg *store.Segment) *segmentFile {
 	if seg.Object == nil || !s.hasFooter(objectOf(seg)) {
 		return nil
 	}
@@ -114,7 +115,7 @@ func (m *merger) readAhead(ctx context.Context, current source) {
 		}
 	}
 	sort.Slice(later, func(i, j int) bool { return m.before(&later[i], &later[j]) })
-	list := []Segment{*current.segment}
+	list := []store.Segment{*current.segment}
 	for _, src := range later[:min(m.ahead, len(later))] {
 		list = append(list, *src.segment)
 	}
@@ -190,7 +191,7 @@ func (c *cursor) readAhead() {
 }
 
 // readAhead prefetches the first row groups of some objects that may have rows of the batch.
-func (f *finder) readAhead(ctx context.Context, list []Segment) {
+func (f *finder) readAhead(ctx context.Context, list []store.Segment) {
 	f.store.prefetchFooters(ctx, list)
 	f.store.prefetch(func(p *prefetcher) {
 		for i := range list {

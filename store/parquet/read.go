@@ -38,7 +38,7 @@ func (s *Store) Read(ctx context.Context, shard telemetry.ShardID, upTo uint64, 
 	if q.Limit <= 0 {
 		return nil, 0, fmt.Errorf("query limit %d: must be above 0", q.Limit)
 	}
-	covered, err = s.reading(ctx, shard, upTo, q.Device, objectsWith([]string{q.Device}, q.From, q.To), func(list []Segment) error {
+	covered, err = s.reading(ctx, shard, upTo, q.Device, objectsWith([]string{q.Device}, q.From, q.To), func(list []store.Segment) error {
 		points, err = s.mergePoints(ctx, list, &q)
 		return err
 	})
@@ -48,7 +48,7 @@ func (s *Store) Read(ctx context.Context, shard telemetry.ShardID, upTo uint64, 
 
 // reading runs a query over the segments of a shard, again when one was taken
 // away meanwhile.
-func (s *Store) reading(ctx context.Context, shard telemetry.ShardID, upTo uint64, device string, objects objectFilter, query func([]Segment) error) (covered uint64, err error) {
+func (s *Store) reading(ctx context.Context, shard telemetry.ShardID, upTo uint64, device string, objects objectFilter, query func([]store.Segment) error) (covered uint64, err error) {
 	done, err := s.begin()
 	if err != nil {
 		return 0, err
@@ -71,7 +71,7 @@ func (s *Store) reading(ctx context.Context, shard telemetry.ShardID, upTo uint6
 	}
 }
 
-func (s *Store) readingOnce(ctx context.Context, shard telemetry.ShardID, upTo uint64, objects objectFilter, query func([]Segment) error) (uint64, error) {
+func (s *Store) readingOnce(ctx context.Context, shard telemetry.ShardID, upTo uint64, objects objectFilter, query func([]store.Segment) error) (uint64, error) {
 	defer s.retired.enter()() // before the list is taken
 	list, err := s.withObjects(ctx, shard, s.index.segments(shard), objects)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Store) readingOnce(ctx context.Context, shard telemetry.ShardID, upTo u
 	return covered, query(list[:n])
 }
 
-func (s *Store) mergePoints(ctx context.Context, list []Segment, q *store.Query) ([]store.Point, error) {
+func (s *Store) mergePoints(ctx context.Context, list []store.Segment, q *store.Query) ([]store.Point, error) {
 	var points []store.Point
 	err := s.eachPoint(ctx, list, q, nil, func(p *store.Point) bool {
 		points = append(points, *p)
@@ -99,7 +99,7 @@ func (s *Store) mergePoints(ctx context.Context, list []Segment, q *store.Query)
 
 // eachPoint gives the points of a query and those of more, which are in the query's order, until give wants no more. It must
 // want no more than the limit of the query.
-func (s *Store) eachPoint(ctx context.Context, list []Segment, q *store.Query, more []store.Point, give func(*store.Point) bool) error {
+func (s *Store) eachPoint(ctx context.Context, list []store.Segment, q *store.Query, more []store.Point, give func(*store.Point) bool) error {
 	m := merger{store: s, decoder: s.decoder(), query: q, from: q.From, to: q.To, give: give, names: map[string]string{}}
 	defer s.decoders.Put(m.decoder)
 	switch {
@@ -124,7 +124,7 @@ func (s *Store) eachPoint(ctx context.Context, list []Segment, q *store.Query, m
 }
 
 // pushSources adds the segments that may hold wanted rows, and points in the order of the query.
-func (m *merger) pushSources(list []Segment, more []store.Point) {
+func (m *merger) pushSources(list []store.Segment, more []store.Point) {
 	devices := []string{m.query.Device}
 	for i := range list {
 		seg := &list[i]
@@ -166,7 +166,7 @@ type source struct {
 	bound   int64
 	order   uint64        // segment, then position in it: the earlier wins between equal points
 	run     []store.Point // nil: still to be read
-	segment *Segment
+	segment *store.Segment
 	group   int
 	page    int // wholeSegment: its file has not been looked into
 }

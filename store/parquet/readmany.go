@@ -25,7 +25,7 @@ func (s *Store) ReadMany(ctx context.Context, shard telemetry.ShardID, upTo uint
 		from, to = min(from, queries[i].From), max(to, queries[i].To)
 	}
 	slices.Sort(devices)
-	_, err = s.reading(ctx, shard, upTo, queries[0].Device, objectsWith(devices, from, to), func(list []Segment) error {
+	_, err = s.reading(ctx, shard, upTo, queries[0].Device, objectsWith(devices, from, to), func(list []store.Segment) error {
 		points = make([][]store.Point, len(queries))
 		m := manyReader{merger: merger{store: s, decoder: s.decoder()}, desc: queries[0].Desc, work: background.Query()}
 		defer s.decoders.Put(m.decoder)
@@ -79,14 +79,14 @@ type manyReader struct {
 }
 
 // readSegments visits files and pages roughly in the order of the queries, so that limits end the work early.
-func (m *manyReader) readSegments(ctx context.Context, list []Segment) error {
-	var wanted []*Segment
+func (m *manyReader) readSegments(ctx context.Context, list []store.Segment) error {
+	var wanted []*store.Segment
 	for i := range list {
 		if m.wants(&list[i]) {
 			wanted = append(wanted, &list[i])
 		}
 	}
-	slices.SortFunc(wanted, func(a, b *Segment) int {
+	slices.SortFunc(wanted, func(a, b *store.Segment) int {
 		if m.desc {
 			return cmp.Compare(b.MaxTime, a.MaxTime)
 		}
@@ -106,7 +106,7 @@ func (m *manyReader) readSegments(ctx context.Context, list []Segment) error {
 	return nil
 }
 
-func (m *manyReader) wants(seg *Segment) bool {
+func (m *manyReader) wants(seg *store.Segment) bool {
 	return slices.ContainsFunc(m.series, func(w wantedSeries) bool {
 		if !w.overlaps(seg.MinTime, seg.MaxTime) {
 			return false
@@ -116,7 +116,7 @@ func (m *manyReader) wants(seg *Segment) bool {
 	})
 }
 
-func (m *manyReader) readSegment(ctx context.Context, seg *Segment) error {
+func (m *manyReader) readSegment(ctx context.Context, seg *store.Segment) error {
 	f, err := m.store.file(ctx, seg)
 	if err != nil {
 		return err

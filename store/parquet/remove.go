@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,11 +50,11 @@ func (s *Store) Drop(shard telemetry.ShardID) error {
 
 // SetAside takes a damaged segment out of the store: Missing reports its range
 // until it is written or installed again. The file is kept under another name.
-func (s *Store) SetAside(ctx context.Context, seg Segment, why error) error {
+func (s *Store) SetAside(ctx context.Context, seg store.Segment, why error) error {
 	return s.setAsideRange(ctx, seg.Shard, seg.Range(), why)
 }
 
-func (s *Store) setAsideRange(ctx context.Context, shard telemetry.ShardID, r Range, why error) error {
+func (s *Store) setAsideRange(ctx context.Context, shard telemetry.ShardID, r store.Range, why error) error {
 	done, err := s.begin()
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"sync"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -20,7 +21,7 @@ type retired struct {
 }
 
 type retiree struct {
-	seg Segment
+	seg store.Segment
 	at  uint64
 }
 
@@ -38,21 +39,21 @@ func (r *retired) enter() (leave func()) {
 	}
 }
 
-func (r *retired) add(seg Segment) {
+func (r *retired) add(seg store.Segment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.files = append(r.files, retiree{seg: seg, at: r.clock})
 }
 
 // free takes the files that nobody can be reading any more.
-func (r *retired) free() []Segment {
+func (r *retired) free() []store.Segment {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	oldest := r.clock + 1
 	for id := range r.active {
 		oldest = min(oldest, id)
 	}
-	var out []Segment
+	var out []store.Segment
 	kept := r.files[:0]
 	for _, f := range r.files {
 		if f.at < oldest {
@@ -88,7 +89,7 @@ func (s *Store) reap(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (s *Store) reapOne(ctx context.Context, seg *Segment) error {
+func (s *Store) reapOne(ctx context.Context, seg *store.Segment) error {
 	end, err := s.turn(ctx, seg.Shard)
 	if err != nil {
 		s.retired.add(*seg)

@@ -10,7 +10,7 @@ import (
 )
 
 // rollups marks the rows of the batch that the rollups of a file contain.
-func (f *finder) rollups(ctx context.Context, seg *Segment) error {
+func (f *finder) rollups(ctx context.Context, seg *store.Segment) error {
 	file, err := f.store.file(ctx, seg)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (m *rollupMatcher) endDevice() {
 }
 
 // withoutRolledUp returns the unflushed readings that no rollup contains. The next flush omits the others.
-func (s *Store) withoutRolledUp(ctx context.Context, list []Segment, q *store.Aggregate, fresh []store.Point) ([]store.Point, error) {
+func (s *Store) withoutRolledUp(ctx context.Context, list []store.Segment, q *store.Aggregate, fresh []store.Point) ([]store.Point, error) {
 	var f *finder
 	for i := range list {
 		seg := &list[i]

@@ -18,7 +18,7 @@ var errRolledAhead = fmt.Errorf("the replica is catching up with its store: %w",
 
 // withRollups adds the rollups of some files to the buckets of their readings. fresh says that the buckets include readings of
 // entries after upTo. A rollup that the query would have to divide is a store.ErrRolledUp.
-func (s *Store) withRollups(ctx context.Context, list []Segment, upTo uint64, q *store.Aggregate, fresh bool, buckets []store.Bucket) ([]store.Bucket, error) {
+func (s *Store) withRollups(ctx context.Context, list []store.Segment, upTo uint64, q *store.Aggregate, fresh bool, buckets []store.Bucket) ([]store.Bucket, error) {
 	from := q.From
 	if q.After != nil {
 		from = max(from, q.After.Start)
@@ -66,7 +66,7 @@ func (r *rollupReader) wants(minTime, maxTime int64) bool {
 	return maxTime >= r.from && store.HourOf(minTime) < r.to
 }
 
-func (s *Store) readRollups(ctx context.Context, seg *Segment, r *rollupReader) error {
+func (s *Store) readRollups(ctx context.Context, seg *store.Segment, r *rollupReader) error {
 	f, err := s.file(ctx, seg)
 	if err != nil {
 		return err

@@ -34,8 +34,8 @@ func (s *Store) ApplyRules(ctx context.Context, shard telemetry.ShardID, e *stor
 	}
 	defer done()
 	cached, _ := s.dues.Load(shard)
-	known, _ := cached.(map[Segment]nextDue)
-	dues := map[Segment]nextDue{}
+	known, _ := cached.(map[store.Segment]nextDue)
+	dues := map[store.Segment]nextDue{}
 	defer s.dues.Store(shard, dues)
 	for _, seg := range s.index.segments(shard) {
 		if next, ok := known[seg]; ok && next.version == e.Version && next.at > e.Now {
@@ -57,7 +57,7 @@ func (s *Store) ApplyRules(ctx context.Context, shard telemetry.ShardID, e *stor
 		var damage *CorruptError
 		switch {
 		case errors.As(err, &damage):
-			return rows, errors.Join(err, s.setAsideRange(ctx, shard, Range{From: damage.From, To: damage.To}, err))
+			return rows, errors.Join(err, s.setAsideRange(ctx, shard, store.Range{From: damage.From, To: damage.To}, err))
 		case errors.Is(err, ErrNotFound): // it was compacted meanwhile; the next call finds its rows
 		case err != nil:
 			return rows, fmt.Errorf("apply retention rules to segment %v of shard %d: %w", seg.Range(), shard, err)
@@ -91,7 +91,7 @@ func (s *Store) HasExpired(ctx context.Context, shard telemetry.ShardID, e *stor
 }
 
 // firstDue returns a time before which no row of a file expires. If that is not after e.Now, one has expired.
-func (s *Store) firstDue(ctx context.Context, seg *Segment, e *store.Expiry) (int64, error) {
+func (s *Store) firstDue(ctx context.Context, seg *store.Segment, e *store.Expiry) (int64, error) {
 	f, err := s.openSegment(ctx, seg)
 	if err != nil {
 		return 0, err
@@ -141,10 +141,10 @@ func (s *Store) firstDueIn(ctx context.Context, f *segmentFile, e *store.Expiry)
 }
 
 // rollUp writes a file again under its name. One rename replaces the readings by their rollups.
-func (s *Store) rollUp(ctx context.Context, seg *Segment, e *store.Expiry, deleted uint64) (rows uint64, _ error) {
+func (s *Store) rollUp(ctx context.Context, seg *store.Segment, e *store.Expiry, deleted uint64) (rows uint64, _ error) {
 	temp := s.path(seg.Shard, seg.Range()) + suffixRollup
 	o := &roller{expiry: e, emptied: map[string]bool{}}
-	now, err := s.mergeInto(ctx, temp, []Segment{*seg}, &erasure{upTo: max(seg.Erased, deleted, 1), roller: o})
+	now, err := s.mergeInto(ctx, temp, []store.Segment{*seg}, &erasure{upTo: max(seg.Erased, deleted, 1), roller: o})
 	if err == nil {
 		err = s.exchange(ctx, temp, seg, &now)
 	}
@@ -155,14 +155,14 @@ func (s *Store) rollUp(ctx context.Context, seg *Segment, e *store.Expiry, delet
 		return 0, err
 	}
 	if s.cfg.Keeper != nil && !seg.Rolled {
-		s.cfg.Keeper.Expired([]Segment{*seg})
+		s.cfg.Keeper.Expired([]store.Segment{*seg})
 	}
 	s.metrics.expiredRows.Add(float64(o.expired))
 	return o.expired, nil
 }
 
 // overlapping returns the segments of the store that share entries with seg, unless one of them has all of it.
-func (s *Store) overlapping(seg *Segment) (list []Segment, covered bool) {
+func (s *Store) overlapping(seg *store.Segment) (list []store.Segment, covered bool) {
 	for _, have := range s.index.segments(seg.Shard) {
 		if have.Range().Contains(seg.Range()) {
 			return nil, true
@@ -176,7 +176,7 @@ func (s *Store) overlapping(seg *Segment) (list []Segment, covered bool) {
 
 // displace adds a peer's file with rollups, which cannot be divided, in the place of the files that it overlaps. One that
 // reaches beyond it is set aside, and the rest of its range is fetched next. The turn is held.
-func (s *Store) displace(old []Segment, seg *Segment) error {
+func (s *Store) displace(old []store.Segment, seg *store.Segment) error {
 	s.replace(old, seg)
 	var errs []error
 	for i := range old {

@@ -60,7 +60,7 @@ func expireHours(n int64) *store.Expiry {
 // fill writes the flushes, and merges them into files that end at the given entries.
 func (m *model) fill(t *testing.T, s *Store, ends ...uint64) *Store {
 	t.Helper()
-	var group []Segment
+	var group []store.Segment
 	for _, b := range m.batches {
 		seg, err := s.Write(t.Context(), b)
 		if group = append(group, seg); err == nil && slices.Contains(ends, b.To) {
@@ -186,8 +186,8 @@ func TestQueriesThatWouldDivideARollupAreRefused(t *testing.T) {
 
 type keepAll struct{}
 
-func (keepAll) Keep(*Segment, time.Time, time.Time) bool { return true }
-func (keepAll) Expired([]Segment)                        {}
+func (keepAll) Keep(*store.Segment, time.Time, time.Time) bool { return true }
+func (keepAll) Expired([]store.Segment)                        {}
 
 func TestRulesWaitForDelayConsumersDeletionsAndArchive(t *testing.T) {
 	t.Parallel()
@@ -251,7 +251,7 @@ func repairFrom(t *testing.T, s, peer *Store, upTo uint64) {
 	t.Helper()
 	for range 5 {
 		for _, r := range s.Missing(1, upTo) {
-			if err := peer.Export(t.Context(), 1, r, func(seg Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) }); err != nil {
+			if err := peer.Export(t.Context(), 1, r, func(seg store.Segment, r io.Reader) error { return s.Install(t.Context(), seg, r) }); err != nil {
 				t.Fatal(err)
 			}
 		}

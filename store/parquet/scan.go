@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/lib/format"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -48,7 +49,7 @@ func (s *Store) scanShard(shard telemetry.ShardID) error {
 	if err := s.loadFollowed(shard); err != nil {
 		return err
 	}
-	var found []Segment
+	var found []store.Segment
 	for _, name := range names {
 		if strings.HasSuffix(name, suffixTemp) {
 			if err := s.fs.Remove(filepath.Join(s.dir(shard), name)); err != nil {
@@ -86,7 +87,7 @@ func (s *Store) scanShard(shard telemetry.ShardID) error {
 }
 
 // rangeOf is the range that a file is named by, whatever it holds.
-func rangeOf(name string) (Range, bool) {
+func rangeOf(name string) (store.Range, bool) {
 	if r, ok := parseFileName(name); ok {
 		return r, true
 	}
@@ -94,24 +95,24 @@ func rangeOf(name string) (Range, bool) {
 }
 
 // probe reads a file's footer.
-func (s *Store) probe(shard telemetry.ShardID, r Range) (Segment, error) {
+func (s *Store) probe(shard telemetry.ShardID, r store.Range) (store.Segment, error) {
 	path := s.path(shard, r)
 	f, err := s.fs.OpenRead(path)
 	if err != nil {
-		return Segment{}, fmt.Errorf("open segment: %w", err)
+		return store.Segment{}, fmt.Errorf("open segment: %w", err)
 	}
 	_, meta, _, err := readFooter(f)
 	if cerr := f.Close(); err == nil && cerr != nil {
-		return Segment{}, fmt.Errorf("close segment: %w", cerr)
+		return store.Segment{}, fmt.Errorf("close segment: %w", cerr)
 	}
 	if errors.Is(err, format.ErrVersion) { // setting it aside would take every file away from who goes back a version
-		return Segment{}, fmt.Errorf("segment %s: %w", path, err)
+		return store.Segment{}, fmt.Errorf("segment %s: %w", path, err)
 	}
 	if err == nil && (meta.Shard != shard || meta.Range() != r || meta.Namespace != s.cfg.Namespace) {
 		err = fmt.Errorf("it holds namespace %d shard %d range %v", meta.Namespace, meta.Shard, meta.Range())
 	}
 	if err != nil {
-		return Segment{}, &CorruptError{Path: path, Shard: shard, From: r.From, To: r.To, Err: err}
+		return store.Segment{}, &CorruptError{Path: path, Shard: shard, From: r.From, To: r.To, Err: err}
 	}
 	return meta.Segment, nil
 }
@@ -119,8 +120,8 @@ func (s *Store) probe(shard telemetry.ShardID, r Range) (Segment, error) {
 // adopt puts segments into the index. A file that a longer one says to replace
 // is what a crash left of a compaction, or of retention: it is removed. Other two
 // that share log entries cannot both be right: the one with the longer range stays.
-func (s *Store) adopt(shard telemetry.ShardID, found []Segment) error {
-	slices.SortStableFunc(found, func(a, b Segment) int {
+func (s *Store) adopt(shard telemetry.ShardID, found []store.Segment) error {
+	slices.SortStableFunc(found, func(a, b store.Segment) int {
 		if c := cmp.Compare(evictedUpTo(&b), evictedUpTo(&a)); c != 0 {
 			return c
 		}
@@ -159,7 +160,7 @@ func (s *Store) adopt(shard telemetry.ShardID, found []Segment) error {
 }
 
 // evictedUpTo is the end of a record from the beginning of the log, or 0. Such a record precedes even a longer file.
-func evictedUpTo(seg *Segment) uint64 {
+func evictedUpTo(seg *store.Segment) uint64 {
 	if seg.Expired && seg.From == 0 {
 		return seg.To
 	}
@@ -167,7 +168,7 @@ func evictedUpTo(seg *Segment) uint64 {
 }
 
 // replaces reports whether all that seg holds is a part of have.
-func (s *Store) replaces(have, seg *Segment) (bool, error) {
+func (s *Store) replaces(have, seg *store.Segment) (bool, error) {
 	if !have.Range().Contains(seg.Range()) {
 		return have.Tiered && have.From == 0, nil // Evict has stored the rest of the file
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -46,11 +47,11 @@ func (s *Store) saveScrubPosition(at scrubPosition) {
 }
 
 // segmentsAfter yields all segments once, beginning after a position. It lists a shard when it reaches it.
-func (s *Store) segmentsAfter(at scrubPosition) func(yield func(Segment) bool) {
-	return func(yield func(Segment) bool) {
+func (s *Store) segmentsAfter(at scrubPosition) func(yield func(store.Segment) bool) {
+	return func(yield func(store.Segment) bool) {
 		shards := s.Shards()
 		first, _ := slices.BinarySearch(shards, at.shard)
-		isAfter := func(seg *Segment) bool {
+		isAfter := func(seg *store.Segment) bool {
 			return cmp.Or(cmp.Compare(seg.Shard, at.shard), cmp.Compare(seg.To, at.to)) > 0
 		}
 		for _, shard := range shards[first:] {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,7 +20,7 @@ const (
 func dirName(shard telemetry.ShardID) string { return fmt.Sprintf("shard-%03d", uint32(shard)) }
 
 // fileName names a segment by the first and the last log index in it.
-func fileName(r Range) string { return fmt.Sprintf("%016x-%016x%s", r.From+1, r.To, suffixFile) }
+func fileName(r store.Range) string { return fmt.Sprintf("%016x-%016x%s", r.From+1, r.To, suffixFile) }
 
 func parseDirName(name string) (telemetry.ShardID, bool) {
 	digits, ok := strings.CutPrefix(name, "shard-")
@@ -32,27 +33,29 @@ func parseDirName(name string) (telemetry.ShardID, bool) {
 }
 
 // expiredName names the record of an expired range.
-func expiredName(r Range) string { return strings.TrimSuffix(fileName(r), suffixFile) + suffixExpired }
+func expiredName(r store.Range) string {
+	return strings.TrimSuffix(fileName(r), suffixFile) + suffixExpired
+}
 
 // parseExpiredName is the inverse of expiredName.
-func parseExpiredName(name string) (Range, bool) {
+func parseExpiredName(name string) (store.Range, bool) {
 	stem, ok := strings.CutSuffix(name, suffixExpired)
 	if !ok {
-		return Range{}, false
+		return store.Range{}, false
 	}
 	return parseFileName(stem + suffixFile)
 }
 
-func parseFileName(name string) (Range, bool) {
+func parseFileName(name string) (store.Range, bool) {
 	stem, ok := strings.CutSuffix(name, suffixFile)
 	if !ok || len(stem) != 33 || stem[16] != '-' {
-		return Range{}, false
+		return store.Range{}, false
 	}
 	first, err1 := strconv.ParseUint(stem[:16], 16, 64)
 	last, err2 := strconv.ParseUint(stem[17:], 16, 64)
 	if err1 != nil || err2 != nil || first == 0 || first > last {
-		return Range{}, false
+		return store.Range{}, false
 	}
-	r := Range{From: first - 1, To: last}
+	r := store.Range{From: first - 1, To: last}
 	return r, fileName(r) == name
 }

@@ -26,11 +26,11 @@ const (
 
 // spansKey identifies the rows of a file, which can be rewritten under its name.
 type spansKey struct {
-	Range
+	store.Range
 	digest [16]byte
 }
 
-func spansKeyOf(seg *Segment) spansKey { return spansKey{seg.Range(), seg.Digest} }
+func spansKeyOf(seg *store.Segment) spansKey { return spansKey{seg.Range(), seg.Digest} }
 
 // shardSpans has the spans of a shard's stretched files. They are nil for a file that could not be read. The map is replaced,
 // never changed.
@@ -56,7 +56,7 @@ func (x *index) setSpans(shard telemetry.ShardID, spans shardSpans) {
 
 // timesIn reports whether a segment may have rows of some devices, or nil for all, in [from, to). first and last bound the times
 // of those rows. If the segment has rollups, every row in an hour that overlaps the period counts.
-func (s *Store) timesIn(seg *Segment, devices []string, from, to int64) (first, last int64, ok bool) {
+func (s *Store) timesIn(seg *store.Segment, devices []string, from, to int64) (first, last int64, ok bool) {
 	if seg.Rolled && from > math.MinInt64+store.RollupStep {
 		from = store.HourOf(from)
 	}
@@ -119,7 +119,7 @@ func (s *Store) survey(ctx context.Context, shard telemetry.ShardID) (more bool,
 }
 
 // findSpans returns nil for a file that is damaged or gone. Reporting damage is left to queries and the scrubber.
-func (s *Store) findSpans(ctx context.Context, seg *Segment, b *tier.SpanBuilder) ([]tier.Span, error) {
+func (s *Store) findSpans(ctx context.Context, seg *store.Segment, b *tier.SpanBuilder) ([]tier.Span, error) {
 	f, err := s.openSegment(ctx, seg)
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt) || errors.As(err, new(*DigestError)) {
 		return nil, nil

@@ -172,7 +172,7 @@ func TestSpansHideNoReading(t *testing.T) {
 }
 
 func FuzzSpansFile(f *testing.F) {
-	f.Add(encodeSpans(map[spansKey][]tier.Span{{Range: Range{To: 5}}: {{First: 1, Last: 2, Devices: []uint32{7}}}}))
+	f.Add(encodeSpans(map[spansKey][]tier.Span{{Range: store.Range{To: 5}}: {{First: 1, Last: 2, Devices: []uint32{7}}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) > sealBytes { // so that the checksum does not hide the decoder
 			b = sealSpans(slices.Clone(b[:len(b)-sealBytes]))

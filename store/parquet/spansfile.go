@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,7 +50,7 @@ func decodeSpans(b []byte) map[spansKey][]tier.Span {
 	}
 	files := map[spansKey][]tier.Span{}
 	for r := wire.NewReader(b[1:end]); r.Len() > 0; {
-		key := spansKey{Range: Range{From: r.Uint(), To: r.Uint()}}
+		key := spansKey{Range: store.Range{From: r.Uint(), To: r.Uint()}}
 		copy(key.digest[:], r.Bytes(len(key.digest)))
 		files[key] = tier.ReadSpans(r)
 		if r.Err() != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -118,34 +119,34 @@ func (s *Store) Close() error {
 }
 
 // Segments lists a shard's segments in ascending order.
-func (s *Store) Segments(shard telemetry.ShardID) []Segment {
+func (s *Store) Segments(shard telemetry.ShardID) []store.Segment {
 	return slices.Clone(s.index.segments(shard))
 }
 
 // Find returns the segment of exactly this range, or what a compacted one says
 // about its part of this range. An expired range is not found: nobody knows its
 // digest any more. Write knows that it is done.
-func (s *Store) Find(ctx context.Context, shard telemetry.ShardID, from, to uint64) (Segment, bool, error) {
+func (s *Store) Find(ctx context.Context, shard telemetry.ShardID, from, to uint64) (store.Segment, bool, error) {
 	done, err := s.begin()
 	if err != nil {
-		return Segment{}, false, err
+		return store.Segment{}, false, err
 	}
 	defer done()
 	defer s.retired.enter()()
-	return s.lookup(shard, Range{From: from, To: to}, func(seg *Segment) (*partsTable, error) { return s.table(ctx, seg) })
+	return s.lookup(shard, store.Range{From: from, To: to}, func(seg *store.Segment) (*partsTable, error) { return s.table(ctx, seg) })
 }
 
-func (s *Store) lookup(shard telemetry.ShardID, r Range, table func(*Segment) (*partsTable, error)) (Segment, bool, error) {
+func (s *Store) lookup(shard telemetry.ShardID, r store.Range, table func(*store.Segment) (*partsTable, error)) (store.Segment, bool, error) {
 	have, ok := s.index.covering(shard, r)
 	if !ok || have.Expired {
-		return Segment{}, false, nil
+		return store.Segment{}, false, nil
 	}
 	if have.Range() == r {
 		return have, true, nil
 	}
 	t, err := table(&have)
 	if err != nil {
-		return Segment{}, false, err
+		return store.Segment{}, false, err
 	}
 	for i := range t.parts {
 		if p := &t.parts[i]; p.From == r.From && p.To == r.To {
@@ -154,11 +155,11 @@ func (s *Store) lookup(shard telemetry.ShardID, r Range, table func(*Segment) (*
 			return seg, true, nil
 		}
 	}
-	return Segment{}, false, nil
+	return store.Segment{}, false, nil
 }
 
 // tableInTurn is table for who has the shard's turn.
-func (s *Store) tableInTurn(seg *Segment) (*partsTable, error) {
+func (s *Store) tableInTurn(seg *store.Segment) (*partsTable, error) {
 	raw, err := s.fs.OpenRead(s.segmentPath(seg))
 	if err != nil {
 		return nil, fmt.Errorf("open segment %v of shard %d: %w", seg.Range(), seg.Shard, err)
@@ -176,7 +177,7 @@ func (s *Store) tableInTurn(seg *Segment) (*partsTable, error) {
 }
 
 // table reads a segment's table of parts.
-func (s *Store) table(ctx context.Context, seg *Segment) (*partsTable, error) {
+func (s *Store) table(ctx context.Context, seg *store.Segment) (*partsTable, error) {
 	f, err := s.file(ctx, seg)
 	if err != nil {
 		return nil, err
@@ -206,7 +207,7 @@ func (s *Store) Shards() []telemetry.ShardID {
 // Missing lists the ranges from the beginning of the shard's log up to upTo
 // that no segment covers, in ascending order: what must be flushed again or
 // fetched from another replica.
-func (s *Store) Missing(shard telemetry.ShardID, upTo uint64) []Range {
+func (s *Store) Missing(shard telemetry.ShardID, upTo uint64) []store.Range {
 	return missing(s.index.segments(shard), upTo)
 }
 
@@ -214,11 +215,11 @@ func (s *Store) Missing(shard telemetry.ShardID, upTo uint64) []Range {
 func (s *Store) Usage() Usage { return s.index.usage() }
 
 // Path is where a segment's file is, for tools that read it as Parquet.
-func (s *Store) Path(seg Segment) string {
+func (s *Store) Path(seg store.Segment) string {
 	return s.segmentPath(&seg)
 }
 
-func (s *Store) segmentPath(seg *Segment) string {
+func (s *Store) segmentPath(seg *store.Segment) string {
 	if seg.Expired {
 		return filepath.Join(s.dir(seg.Shard), expiredName(seg.Range()))
 	}
@@ -263,7 +264,7 @@ func (s *Store) gauges() {
 
 func (s *Store) dir(shard telemetry.ShardID) string { return filepath.Join(s.cfg.Dir, dirName(shard)) }
 
-func (s *Store) path(shard telemetry.ShardID, r Range) string {
+func (s *Store) path(shard telemetry.ShardID, r store.Range) string {
 	return filepath.Join(s.dir(shard), fileName(r))
 }
 
@@ -275,7 +276,7 @@ func (s *Store) decoder() *decoder {
 }
 
 // corrupt wraps damage in a segment's file.
-func (s *Store) corrupt(seg *Segment, err error) error {
+func (s *Store) corrupt(seg *store.Segment, err error) error {
 	if seg.Object != nil {
 		return objectError(objectOf(seg), err)
 	}
@@ -284,7 +285,7 @@ func (s *Store) corrupt(seg *Segment, err error) error {
 }
 
 // file returns an open segment file with a reference that the caller releases.
-func (s *Store) file(ctx context.Context, seg *Segment) (*segmentFile, error) {
+func (s *Store) file(ctx context.Context, seg *store.Segment) (*segmentFile, error) {
 	if seg.Object != nil {
 		return s.openObject(ctx, objectOf(seg))
 	}
@@ -303,7 +304,7 @@ func (s *Store) file(ctx context.Context, seg *Segment) (*segmentFile, error) {
 	return f, nil
 }
 
-func (s *Store) openSegment(ctx context.Context, seg *Segment) (*segmentFile, error) {
+func (s *Store) openSegment(ctx context.Context, seg *store.Segment) (*segmentFile, error) {
 	f, err := s.openRaw(ctx, seg)
 	if err != nil {
 		return nil, err
@@ -314,7 +315,7 @@ func (s *Store) openSegment(ctx context.Context, seg *Segment) (*segmentFile, er
 // openRaw opens the file of a segment that was in the index. When it is not
 // there it has been removed meanwhile (ErrNotFound), or removed and installed
 // again, or lost: the truth is known to whoever has the turn.
-func (s *Store) openRaw(ctx context.Context, seg *Segment) (vfs.File, error) {
+func (s *Store) openRaw(ctx context.Context, seg *store.Segment) (vfs.File, error) {
 	path := s.path(seg.Shard, seg.Range())
 	f, err := s.openNamed(seg, path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -337,7 +338,7 @@ func (s *Store) openRaw(ctx context.Context, seg *Segment) (vfs.File, error) {
 }
 
 // openNamed opens a file, unless another one has its name now.
-func (s *Store) openNamed(seg *Segment, path string) (vfs.File, error) {
+func (s *Store) openNamed(seg *store.Segment, path string) (vfs.File, error) {
 	s.names.RLock()
 	defer s.names.RUnlock()
 	if s.renamed(seg) {
@@ -347,13 +348,13 @@ func (s *Store) openNamed(seg *Segment, path string) (vfs.File, error) {
 }
 
 // renamed reports whether another file has the name of a segment's.
-func (s *Store) renamed(seg *Segment) bool {
+func (s *Store) renamed(seg *store.Segment) bool {
 	have, same, _ := s.index.find(seg.Shard, seg.Range())
 	return same && !have.Expired && have != *seg
 }
 
 // parse reads footer and page index of an open file that should be seg.
-func (s *Store) parse(seg *Segment, f vfs.File) (*segmentFile, error) {
+func (s *Store) parse(seg *store.Segment, f vfs.File) (*segmentFile, error) {
 	sf, err := newSegmentFile(f)
 	if err != nil {
 		return nil, s.corrupt(seg, err)

@@ -137,7 +137,7 @@ func TestWriteOfTheSameRangeWritesNothing(t *testing.T) {
 	if _, err := s.Write(t.Context(), b); !errors.As(err, &digest) || digest.Have != first.Digest {
 		t.Errorf("write of other rows: got %v, want a DigestError", err)
 	}
-	for _, r := range []Range{{From: 9, To: 11}, {From: 19, To: 25}, {From: 12, To: 13}, {From: 0, To: 30}} {
+	for _, r := range []store.Range{{From: 9, To: 11}, {From: 19, To: 25}, {From: 12, To: 13}, {From: 0, To: 30}} {
 		var overlap *OverlapError
 		if _, err := s.Write(t.Context(), fleet(1, r.From, r.To, 1, 1, t0)); !errors.As(err, &overlap) {
 			t.Errorf("write of %v: got %v, want an OverlapError", r, err)
@@ -179,8 +179,8 @@ func TestWriteRefusesBatchesThatAreNotCanonical(t *testing.T) {
 func TestReopenFindsSegmentsAndGaps(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	s := open(t, dir)
-	var want []Segment
-	for _, r := range []Range{{From: 0, To: 4}, {From: 4, To: 9}, {From: 20, To: 21}, {From: 9, To: 12}} {
+	var want []store.Segment
+	for _, r := range []store.Range{{From: 0, To: 4}, {From: 4, To: 9}, {From: 20, To: 21}, {From: 9, To: 12}} {
 		seg, err := s.Write(t.Context(), fleet(3, r.From, r.To, 2, int(r.To), t0+int64(r.From)*1e6))
 		if err != nil {
 			t.Fatalf("write %v: %v", r, err)
@@ -193,13 +193,13 @@ func TestReopenFindsSegmentsAndGaps(t *testing.T) {
 		if got := s.Segments(3); !slices.Equal(got, want) {
 			t.Errorf("segments are %+v, want %+v", got, want)
 		}
-		if got := s.Missing(3, 30); !slices.Equal(got, []Range{{From: 12, To: 20}, {From: 21, To: 30}}) {
+		if got := s.Missing(3, 30); !slices.Equal(got, []store.Range{{From: 12, To: 20}, {From: 21, To: 30}}) {
 			t.Errorf("missing up to 30 is %v", got)
 		}
 		if got := s.Missing(3, 12); got != nil {
 			t.Errorf("missing up to 12 is %v", got)
 		}
-		if got := s.Missing(4, 1); !slices.Equal(got, []Range{{From: 0, To: 1}}) {
+		if got := s.Missing(4, 1); !slices.Equal(got, []store.Range{{From: 0, To: 1}}) {
 			t.Errorf("missing of a shard without files is %v", got)
 		}
 		if u := s.Usage(); u.Segments != 4 || u.Shards != 1 || u.Rows != want[0].Rows+want[1].Rows+want[2].Rows+want[3].Rows {

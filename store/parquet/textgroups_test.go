@@ -60,7 +60,7 @@ func TestVariedTextsStayOutOfOtherDictionaries(t *testing.T) {
 				t.Fatalf("%d files after the compaction", n)
 			}
 			for _, b := range m.batches {
-				got, err := s.Load(t.Context(), Segment{Shard: 1, From: b.From, To: b.To})
+				got, err := s.Load(t.Context(), store.Segment{Shard: 1, From: b.From, To: b.To})
 				if err != nil || Digest(got) != Digest(b) {
 					t.Fatalf("flush %d has changed: %v", b.To, err)
 				}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -54,7 +55,7 @@ func (sc *pageScanner) wantedTextGroups(f *segmentFile) map[int][]int {
 }
 
 // appendTextWindows lists the windows of the groups of one device.
-func (sc *pageScanner) appendTextWindows(pages []scan.Page, seg *Segment, f *segmentFile, device int, groups []int) ([]scan.Page, error) {
+func (sc *pageScanner) appendTextWindows(pages []scan.Page, seg *store.Segment, f *segmentFile, device int, groups []int) ([]scan.Page, error) {
 	starts, err := sc.windowStarts(f, groups)
 	if err != nil {
 		return nil, sc.store.corrupt(seg, err)

@@ -39,7 +39,7 @@ func objectsWith(devices []string, from, to int64) objectFilter {
 }
 
 // objectsIn selects the objects that overlap a range of the log.
-func objectsIn(r Range) objectFilter {
+func objectsIn(r store.Range) objectFilter {
 	return func(o *tier.Object) (int64, int64, bool) {
 		if o.To <= r.From || o.From >= r.To {
 			return 0, 0, false
@@ -49,7 +49,7 @@ func objectsIn(r Range) objectFilter {
 }
 
 // evicted returns how many segments at the beginning of a list have no file, and the index at which they end.
-func evicted(list []Segment) (n int, end uint64) {
+func evicted(list []store.Segment) (n int, end uint64) {
 	for ; n < len(list) && list[n].Expired && list[n].From == end; n++ {
 		end = list[n].To
 	}
@@ -57,9 +57,9 @@ func evicted(list []Segment) (n int, end uint64) {
 }
 
 // withObjects replaces the evicted beginning of a list by the objects that a query needs. The ranges between them count as expired.
-func (s *Store) withObjects(ctx context.Context, shard telemetry.ShardID, list []Segment, filter objectFilter) ([]Segment, error) {
+func (s *Store) withObjects(ctx context.Context, shard telemetry.ShardID, list []store.Segment, filter objectFilter) ([]store.Segment, error) {
 	t := &s.cfg.Tier
-	if !t.Only && !slices.ContainsFunc(list, func(seg Segment) bool { return seg.Expired }) {
+	if !t.Only && !slices.ContainsFunc(list, func(seg store.Segment) bool { return seg.Expired }) {
 		return list, nil
 	}
 	catalog, err := t.Catalog(ctx, shard)
@@ -75,11 +75,11 @@ func (s *Store) withObjects(ctx context.Context, shard telemetry.ShardID, list [
 			return nil, errCatalogBehind
 		}
 	}
-	var out []Segment
+	var out []store.Segment
 	at := uint64(0)
 	skipTo := func(index uint64) {
 		if at < index {
-			out = append(out, Segment{Shard: shard, From: at, To: index, Expired: true})
+			out = append(out, store.Segment{Shard: shard, From: at, To: index, Expired: true})
 		}
 	}
 	for _, o := range catalog.UpTo(end) {
@@ -93,18 +93,18 @@ func (s *Store) withObjects(ctx context.Context, shard telemetry.ShardID, list [
 	return append(out, list[n:]...), nil
 }
 
-func (s *Store) objectSegment(o *tier.Object, minTime, maxTime int64) Segment {
+func (s *Store) objectSegment(o *tier.Object, minTime, maxTime int64) store.Segment {
 	if current, ok := s.objects.rewritten.Get(o); ok {
 		o = current
 	}
-	return Segment{
+	return store.Segment{
 		Shard: o.Shard, From: o.From, To: o.To, Rows: o.Rows, Messages: o.Messages, Bytes: o.Bytes, Digest: o.Digest,
 		MinTime: minTime, MaxTime: maxTime, MaxReceived: o.MaxReceived, Rolled: o.Rolled, Object: o,
 	}
 }
 
 // AllSegments is Segments with the objects of the tier in place of the files that they replace.
-func (s *Store) AllSegments(ctx context.Context, shard telemetry.ShardID) ([]Segment, error) {
+func (s *Store) AllSegments(ctx context.Context, shard telemetry.ShardID) ([]store.Segment, error) {
 	return s.withObjects(ctx, shard, s.Segments(shard), anyObject)
 }
 
@@ -119,14 +119,14 @@ func (s *Store) Evict(ctx context.Context, shard telemetry.ShardID) (bool, error
 	if err != nil || s.cfg.Tier.Objects == nil {
 		return false, err
 	}
-	record := Segment{Shard: shard, To: catalog.Released, Expired: true, Tiered: true}
+	record := store.Segment{Shard: shard, To: catalog.Released, Expired: true, Tiered: true}
 	if _, end := evicted(s.index.segments(shard)); end >= record.To {
 		return false, nil
 	}
 	var rest *Draft
 	spanning, spans := s.spanning(shard, record.To)
 	if spans && !spanning.Expired {
-		if rest, err = s.mergeFiles(ctx, []Segment{spanning}, Range{From: record.To, To: spanning.To}); errors.Is(err, ErrIndivisible) {
+		if rest, err = s.mergeFiles(ctx, []store.Segment{spanning}, store.Range{From: record.To, To: spanning.To}); errors.Is(err, ErrIndivisible) {
 			return false, nil // the next release will include the file
 		} else if err != nil {
 			return false, err
@@ -145,18 +145,18 @@ func (s *Store) Evict(ctx context.Context, shard telemetry.ShardID) (bool, error
 }
 
 // spanning returns the segment that has entries on both sides of an index.
-func (s *Store) spanning(shard telemetry.ShardID, index uint64) (Segment, bool) {
-	if seg, ok := s.index.covering(shard, Range{From: index - 1, To: index + 1}); ok {
+func (s *Store) spanning(shard telemetry.ShardID, index uint64) (store.Segment, bool) {
+	if seg, ok := s.index.covering(shard, store.Range{From: index - 1, To: index + 1}); ok {
 		return seg, true
 	}
-	return Segment{}, false
+	return store.Segment{}, false
 }
 
 // evict stores the rest of a spanning file, if any, and then the record. After a crash in between, the rest is removed as a
 // part of the longer file. The turn is held.
-func (s *Store) evict(record *Segment, rest *Draft) error {
-	old := slices.DeleteFunc(s.Segments(record.Shard), func(seg Segment) bool { return seg.From >= record.To })
-	var added []Segment
+func (s *Store) evict(record *store.Segment, rest *Draft) error {
+	old := slices.DeleteFunc(s.Segments(record.Shard), func(seg store.Segment) bool { return seg.From >= record.To })
+	var added []store.Segment
 	if rest != nil {
 		added = append(added, rest.Segment())
 		err := s.commit(&added[0], func(w io.Writer) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,21 +20,21 @@ import (
 // OverlapError, ErrClosed, ctx's while waiting for another write to the shard,
 // and the disk's (matching ErrSync when an fsync failed); then the range is not
 // done and may be repeated.
-func (s *Store) Write(ctx context.Context, b *telemetry.Batch) (Segment, error) {
+func (s *Store) Write(ctx context.Context, b *telemetry.Batch) (store.Segment, error) {
 	done, err := s.begin()
 	if err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	defer done()
 	began := time.Now()
 	seg, err := check(b, s.cfg.Namespace)
 	if err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	seg.Digest = Digest(b)
 	end, err := s.turn(ctx, seg.Shard)
 	if err != nil {
-		return Segment{}, err
+		return store.Segment{}, err
 	}
 	defer end()
 	if have, ok, err := s.existing(&seg); ok || err != nil {
@@ -41,7 +42,7 @@ func (s *Store) Write(ctx context.Context, b *telemetry.Batch) (Segment, error) 
 	}
 	if err := s.write(ctx, b, &seg); err != nil {
 		s.metrics.writeFailures.Inc()
-		return Segment{}, fmt.Errorf("write segment %v of shard %d: %w", seg.Range(), seg.Shard, err)
+		return store.Segment{}, fmt.Errorf("write segment %v of shard %d: %w", seg.Range(), seg.Shard, err)
 	}
 	s.index.add(seg)
 	s.gauges()
@@ -52,13 +53,13 @@ func (s *Store) Write(ctx context.Context, b *telemetry.Batch) (Segment, error) 
 }
 
 // existing answers for a range that is done already. The turn is held.
-func (s *Store) existing(seg *Segment) (Segment, bool, error) {
+func (s *Store) existing(seg *store.Segment) (store.Segment, bool, error) {
 	have, same, overlaps := s.index.find(seg.Shard, seg.Range())
 	if !same && !overlaps {
-		return Segment{}, false, nil
+		return store.Segment{}, false, nil
 	}
 	if !have.Range().Contains(seg.Range()) {
-		return Segment{}, false, &OverlapError{Shard: seg.Shard, Range: seg.Range(), Have: have.Range()}
+		return store.Segment{}, false, &OverlapError{Shard: seg.Shard, Range: seg.Range(), Have: have.Range()}
 	}
 	if have.Expired { // nothing to compare with, and nothing to keep
 		return *seg, true, nil
@@ -66,16 +67,16 @@ func (s *Store) existing(seg *Segment) (Segment, bool, error) {
 	mine, ok, err := s.lookup(seg.Shard, seg.Range(), s.tableInTurn)
 	switch {
 	case err != nil:
-		return Segment{}, false, err
+		return store.Segment{}, false, err
 	case !ok:
-		return Segment{}, false, &OverlapError{Shard: seg.Shard, Range: seg.Range(), Have: have.Range()}
+		return store.Segment{}, false, &OverlapError{Shard: seg.Shard, Range: seg.Range(), Have: have.Range()}
 	case mine.Digest != seg.Digest && mine.Erased+seg.Erased == 0:
-		return Segment{}, false, &DigestError{Shard: seg.Shard, From: seg.From, To: seg.To, Have: mine.Digest, Want: seg.Digest}
+		return store.Segment{}, false, &DigestError{Shard: seg.Shard, From: seg.From, To: seg.To, Have: mine.Digest, Want: seg.Digest}
 	}
 	return mine, true, nil
 }
 
-func (s *Store) write(ctx context.Context, b *telemetry.Batch, seg *Segment) error {
+func (s *Store) write(ctx context.Context, b *telemetry.Batch, seg *store.Segment) error {
 	e, err := s.encoder(ctx)
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (s *Store) putEncoder(e *encoder) {
 // rename, fsync of the folder. After an error nothing of it counts: the
 // temporary file is removed, and a file already renamed is not in the index
 // until the range is written again.
-func (s *Store) commit(seg *Segment, fill func(io.Writer) error) error {
+func (s *Store) commit(seg *store.Segment, fill func(io.Writer) error) error {
 	if err := s.folder(seg.Shard); err != nil {
 		return err
 	}

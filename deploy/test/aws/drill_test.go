@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 func begin(t *testing.T, env string) *operator {
@@ -230,7 +230,7 @@ func contains(text, words string) error {
 	return nil
 }
 
-func (o *operator) status() (st api.Status) {
+func (o *operator) status() (st v1.Status) {
 	eventually(o.t, "the cluster answers", func() (err error) { st, err = o.api.Status(o.t.Context()); return err })
 	return st
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // device publishes through the load balancer, each message until it is acknowledged. The load generators know
@@ -77,7 +77,7 @@ func startFleet(t *testing.T, cl *client.Client, name, host string, conf *tls.Co
 	for i := range 6 {
 		d := &device{id: fmt.Sprint(name, "-", i), addr: host + []string{":8883", ":443"}[i%2], tls: conf}
 		eventually(t, d.id+" is registered", func() error {
-			made, err := cl.Register(ctx, []api.Registration{{Device: d.id, Token: true}})
+			made, err := cl.Register(ctx, []v1.Registration{{Device: d.id, Token: true}})
 			if err != nil {
 				return err
 			}

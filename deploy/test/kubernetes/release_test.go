@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 const (
@@ -170,7 +170,7 @@ func (r *release) api(t *testing.T) *client.Client {
 }
 
 // status waits until the cluster says what f wants.
-func (r *release) status(t *testing.T, f func(*api.Status) error) (st api.Status) {
+func (r *release) status(t *testing.T, f func(*v1.Status) error) (st v1.Status) {
 	t.Helper()
 	cl := r.api(t)
 	eventually(t, func() (err error) {
@@ -186,15 +186,15 @@ func (r *release) status(t *testing.T, f func(*api.Status) error) (st api.Status
 }
 
 // whole waits for so many nodes and no other, all with replicas, and for three voters of every shard in three zones.
-func (r *release) whole(t *testing.T, nodes int) api.Status {
+func (r *release) whole(t *testing.T, nodes int) v1.Status {
 	t.Helper()
 	says(t, fmt.Sprintf("%d %d.", nodes, nodes), "kubectl", "get", "statefulset/sluice", "-o", "jsonpath={.status.replicas} {.status.readyReplicas}.")
-	return r.status(t, func(st *api.Status) error {
+	return r.status(t, func(st *v1.Status) error {
 		holders := map[string]bool{}
 		for _, s := range st.Shards {
 			zones := map[string]bool{}
 			for _, replica := range s.Replicas {
-				if replica.Role != api.RoleNonvoter {
+				if replica.Role != v1.RoleNonvoter {
 					holders[string(replica.Node)], zones[string(replica.Zone)] = true, true
 				}
 			}
@@ -203,7 +203,7 @@ func (r *release) whole(t *testing.T, nodes int) api.Status {
 			}
 		}
 		for _, n := range st.Nodes {
-			if n.State != api.NodeAlive || !holders[string(n.ID)] {
+			if n.State != v1.NodeAlive || !holders[string(n.ID)] {
 				return fmt.Errorf("%s is %s, and has replicas: %v", n.ID, n.State, holders[string(n.ID)])
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
 // everyDay is what both stores go through.
@@ -98,8 +98,8 @@ func (r *release) losesZone(t *testing.T, l *load) {
 	run(t, "", "ip", "link", "set", "vc", "down")
 	l.goesOn(t)
 	says(t, "Unknown", "kubectl", "get", "node/c", "-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status}`)
-	r.status(t, func(st *api.Status) error {
-		if !slices.ContainsFunc(st.Nodes, func(n api.Node) bool { return string(n.ID) == lost.Metadata.Name && n.State == api.NodeDead }) || len(st.Alarms) == 0 {
+	r.status(t, func(st *v1.Status) error {
+		if !slices.ContainsFunc(st.Nodes, func(n v1.Node) bool { return string(n.ID) == lost.Metadata.Name && n.State == v1.NodeDead }) || len(st.Alarms) == 0 {
 			return fmt.Errorf("nodes %+v, alarms %q", st.Nodes, st.Alarms)
 		}
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -28,7 +28,7 @@ type Node struct {
 
 	Starting bool                 // for the first minute in the cluster
 	Damaged  bool                 // its process has found something damaged on its disk
-	Backlog  *backlog.State       // of its log
+	Backlog  *fill.State          // of its log
 	PassesOn bool                 // what its clients send goes to other nodes while its log should take nothing
 	Settings map[string]string    // that all nodes should have
 	Alarms   []string             // see Alarms

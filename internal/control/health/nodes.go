@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/ingest/backlog"
+	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
@@ -96,14 +96,14 @@ func reported(c *Cluster, f *Findings) {
 				f.add(alarm.New(alarm.Other, alarm.Node(n.ID), text))
 			}
 		}
-		if n.Backlog == nil || n.Backlog.Level == backlog.OK {
+		if n.Backlog == nil || n.Backlog.Level == fill.OK {
 			continue
 		}
 		text := fmt.Sprintf("the log of %s uses %.0f %% of its disk budget", n.ID, 100*n.Backlog.Share())
 		switch {
-		case n.Backlog.Level == backlog.Refuse && n.PassesOn:
+		case n.Backlog.Level == fill.Refuse && n.PassesOn:
 			text += ": messages from its clients are forwarded to the other nodes"
-		case n.Backlog.Level == backlog.Refuse:
+		case n.Backlog.Level == fill.Refuse:
 			text += ": new messages are rejected"
 		}
 		if n.Backlog.HoursLeft >= 0 {

@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
-	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -35,8 +34,8 @@ type Request struct {
 // Files is the embedded store, see package parquet.
 type Files interface {
 	Shards() []telemetry.ShardID
-	Segments(telemetry.ShardID) []parquet.Segment
-	Missing(id telemetry.ShardID, upTo uint64) []parquet.Range
+	Segments(telemetry.ShardID) []store.Segment
+	Missing(id telemetry.ShardID, upTo uint64) []store.Range
 	Write(context.Context, *telemetry.Batch) ([16]byte, error)
 }
 

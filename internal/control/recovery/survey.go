@@ -21,7 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/shard"
-	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -220,7 +220,7 @@ func plan(self string, servers []raft.Server, has func(peer string) bool) Plan {
 
 // missing are the ranges whose rows nobody can bring back: they are not in the store of this
 // node, and the log counts on that.
-func (s *stopped) missing(sh *shard.Stopped) []parquet.Range {
+func (s *stopped) missing(sh *shard.Stopped) []store.Range {
 	if s.Files == nil {
 		return nil
 	}

@@ -38,7 +38,7 @@ func TestCostOfADevicesMonth(t *testing.T) {
 		for range days {
 			w.writeDay(fleet/shards, interval)
 		}
-		check(t, w.reference.Export(t.Context(), 0, parquet.Range{To: w.index}, func(seg parquet.Segment, _ io.Reader) error {
+		check(t, w.reference.Export(t.Context(), 0, store.Range{To: w.index}, func(seg store.Segment, _ io.Reader) error {
 			to := w.replicas[0].Path(seg)
 			return errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.Link(w.reference.Path(seg), to))
 		}))

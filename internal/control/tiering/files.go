@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/parquet"
 )
 
@@ -54,7 +55,7 @@ func (j *job) addNext(ctx context.Context, archived []*tier.Object) error {
 	if to == end {
 		return nil
 	}
-	err := j.uploadFiles(ctx, parquet.Range{From: end, To: to})
+	err := j.uploadFiles(ctx, store.Range{From: end, To: to})
 	if errors.Is(err, parquet.ErrIndivisible) {
 		return j.stepBack(ctx, err)
 	}
@@ -80,13 +81,13 @@ func (j *job) reclaim(ctx context.Context) error {
 }
 
 // fileAfter returns the local segment with the entry after an index, or the zero value.
-func (j *job) fileAfter(index uint64) parquet.Segment {
+func (j *job) fileAfter(index uint64) store.Segment {
 	for _, seg := range j.Files.Segments(j.shard) {
 		if seg.From <= index && index < seg.To {
 			return seg
 		}
 	}
-	return parquet.Segment{}
+	return store.Segment{}
 }
 
 // stepBack discards the last object, which another leader has ended within a local file with rollups.
@@ -102,7 +103,7 @@ func (j *job) stepBack(ctx context.Context, cause error) error {
 	return j.commit(ctx, func(c *tier.Change) { c.End, c.Discard = last.From, []string{last.Key()} })
 }
 
-func (j *job) uploadFiles(ctx context.Context, r parquet.Range) error {
+func (j *job) uploadFiles(ctx context.Context, r store.Range) error {
 	before, _ := j.Files.Followed(ctx, j.shard) // it cannot fail
 	d, err := j.Files.Pack(ctx, j.shard, r)
 	if err != nil {
@@ -126,7 +127,7 @@ func (j *job) uploadFiles(ctx context.Context, r parquet.Range) error {
 }
 
 // adopt adds a range of an archived object to the catalog. Only a part of an object is uploaded again.
-func (j *job) adopt(ctx context.Context, archived *tier.Object, r parquet.Range) (err error) {
+func (j *job) adopt(ctx context.Context, archived *tier.Object, r store.Range) (err error) {
 	defer func() {
 		if unreadable(err) || errors.Is(err, parquet.ErrIndivisible) {
 			j.rejected[archived.Key()] = err
@@ -176,7 +177,7 @@ func (j *job) adoptEarlier(ctx context.Context) error {
 }
 
 func (j *job) fillGaps(ctx context.Context, o *tier.Object) error {
-	covered := []parquet.Range{{To: o.From}}
+	covered := []store.Range{{To: o.From}}
 	for _, other := range j.catalog.After(o.From) {
 		if other.From >= o.To {
 			break
@@ -184,9 +185,9 @@ func (j *job) fillGaps(ctx context.Context, o *tier.Object) error {
 		if j.lost[other.Key()] != nil { // o may be the only copy
 			return nil
 		}
-		covered = append(covered, parquet.Range{From: max(other.From, o.From), To: other.To})
+		covered = append(covered, store.Range{From: max(other.From, o.From), To: other.To})
 	}
-	gaps := parquet.Gaps(slices.DeleteFunc(covered, func(r parquet.Range) bool { return r.To == 0 }), o.To)
+	gaps := parquet.Gaps(slices.DeleteFunc(covered, func(r store.Range) bool { return r.To == 0 }), o.To)
 	if _, rejected := j.rejected[o.Key()]; rejected && len(gaps) > 0 {
 		return nil
 	}

@@ -397,7 +397,7 @@ func TestExistingArchiveIsAdoptedInPlace(t *testing.T) {
 	}
 
 	// Two leaders have archived overlapping ranges.
-	for _, r := range []parquet.Range{{From: 0, To: 20}, {From: 10, To: 30}} {
+	for _, r := range []store.Range{{From: 0, To: 20}, {From: 10, To: 30}} {
 		d, err := w.reference.Pack(t.Context(), 0, r)
 		check(t, err)
 		check(t, w.bucket.Put(t.Context(), prefix+tier.Dir("c1", 0)+parquet.Name(r), d.Reader(), d.Segment().Bytes))

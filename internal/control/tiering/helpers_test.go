@@ -151,7 +151,7 @@ func (w *world) restart() {
 		}
 		r.Store = w.open(parquet.Config{
 			Dir: r.dir, Retention: w.cfg.Retention, Tier: parquet.Tier{Catalog: w.log.Catalog, Objects: w.cache(r.dir)},
-			OnDamage: func(_ telemetry.ShardID, r parquet.Range, why error) { w.Errorf("%v was set aside: %v", r, why) },
+			OnDamage: func(_ telemetry.ShardID, r store.Range, why error) { w.Errorf("%v was set aside: %v", r, why) },
 		})
 		r.worker = w.worker(Deps{Catalogs: w.log, Files: r.Store})
 	}
@@ -165,7 +165,7 @@ func (w *world) copyOf(cluster string) *world {
 	c.reference, c.replicas = c.open(parquet.Config{Dir: w.TempDir()}), []*replica{{dir: w.TempDir()}}
 	c.restart()
 	for to, from := range map[*parquet.Store]*parquet.Store{c.reference: w.reference, c.replicas[0].Store: w.replicas[0].Store} {
-		check(w, from.Export(w.Context(), 0, parquet.Range{To: w.index}, func(seg parquet.Segment, r io.Reader) error { return to.Install(w.Context(), seg, r) }))
+		check(w, from.Export(w.Context(), 0, store.Range{To: w.index}, func(seg store.Segment, r io.Reader) error { return to.Install(w.Context(), seg, r) }))
 	}
 	return &c
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -96,7 +97,7 @@ func (w *Worker) listDir(ctx context.Context, folder string, id telemetry.ShardI
 
 func folderOf(key string) string { return path.Dir(path.Dir(key)) }
 
-func rangeOf(o *tier.Object) parquet.Range { return parquet.Range{From: o.From, To: o.To} }
+func rangeOf(o *tier.Object) store.Range { return store.Range{From: o.From, To: o.To} }
 
 func dayOf(at int64) int64 { return at - (at%tier.Day+tier.Day)%tier.Day }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 func (s *site) wantDevices(when string, want ...string) {
@@ -48,7 +49,7 @@ func TestCleanupIsOffUntilChosenAndSparesWhatIsLeft(t *testing.T) {
 			if _, err := cl.Register(ctx, []v1.Registration{{Device: "registered", Token: true}}); err != nil {
 				return err
 			}
-			_, err := cl.CreateJob(ctx, jobs.Spec{ID: "reboot", Targets: targets.Set{IDs: []string{"gone"}}, Document: []byte("{}")})
+			_, err := cl.CreateJob(ctx, jobspec.Spec{ID: "reboot", Targets: targets.Set{IDs: []string{"gone"}}, Document: []byte("{}")})
 			return err
 		})
 		s.skip(40 * day)

@@ -20,7 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/simcluster"
-	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -162,7 +162,7 @@ func (f *fleet) retainResults(from, today int) {
 func (f *fleet) runJob(week, today int) {
 	id := fmt.Sprintf("weekly-%03d", week)
 	f.ask("create a job", func(ctx context.Context, cl *client.Client) error {
-		_, err := cl.CreateJob(ctx, jobs.Spec{ID: id, Targets: targets.Set{Where: `id like "meter-*"`}, Document: []byte(`{"operation":"upload-logs"}`)})
+		_, err := cl.CreateJob(ctx, jobspec.Spec{ID: id, Targets: targets.Set{Where: `id like "meter-*"`}, Document: []byte(`{"operation":"upload-logs"}`)})
 		return err
 	})
 	var all errgroup.Group

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -62,7 +62,7 @@ func (c *shardsAcceptLossCmd) several(ctx context.Context, cl *client.Client) er
 	}
 	var errs []error
 	for _, id := range lost {
-		if err := acceptLoss(ctx, cl, id); errors.Is(err, api.ErrNotFound) {
+		if err := acceptLoss(ctx, cl, id); errors.Is(err, v1.ErrNotFound) {
 			fmt.Fprintf(output.Stdout, "shard %d has recovered its rows\n", id)
 		} else {
 			errs = append(errs, err)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -50,7 +50,7 @@ func (c *clusterInitCmd) Run(ctx context.Context) error {
 		return c.whenThere(ctx)
 	}
 	return c.With(func(cl *client.Client) error {
-		st, err := cl.Init(ctx, api.InitRequest{Shards: c.Shards, Replicas: c.Replicas, Nodes: c.Nodes})
+		st, err := cl.Init(ctx, v1.InitRequest{Shards: c.Shards, Replicas: c.Replicas, Nodes: c.Nodes})
 		if err != nil {
 			return err
 		}
@@ -60,7 +60,7 @@ func (c *clusterInitCmd) Run(ctx context.Context) error {
 }
 
 // printCreated says what the new cluster consists of, and what it still lacks.
-func printCreated(w io.Writer, st *api.Status) {
+func printCreated(w io.Writer, st *v1.Status) {
 	fmt.Fprintf(w, "cluster %s created: %d shards on %d nodes\n", st.ClusterID, len(st.Shards), len(st.Nodes))
 	var names []string
 	zones := map[telemetry.Zone]bool{}
@@ -168,7 +168,7 @@ func (c *DrainCmd) Run(ctx context.Context) error {
 		fmt.Fprintf(output.Stdout, "%s is draining: it completes in-flight requests, disconnects its clients and transfers leadership; after ten seconds its replicas move to other nodes where possible; see sluice status\n", c.Node)
 		asking, cancel := context.WithTimeout(ctx, connect.ConnectMax)
 		defer cancel()
-		if problem := (*client.Error)(nil); errors.As(cl.MayStop(asking, c.Node), &problem) && errors.Is(problem, api.ErrConflict) {
+		if problem := (*client.Error)(nil); errors.As(cl.MayStop(asking, c.Node), &problem) && errors.Is(problem, v1.ErrConflict) {
 			fmt.Fprintf(output.Stdout, "WARNING: the node is still a voter; do not stop it now: %s\n", problem.Detail)
 		}
 		return nil

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -40,7 +40,7 @@ func (c *clusterInitCmd) ifThere(ctx context.Context, cl *client.Client) error {
 	}
 	alive, zones := 0, map[telemetry.Zone]bool{}
 	for _, n := range st.Nodes {
-		if n.State == api.NodeAlive {
+		if n.State == v1.NodeAlive {
 			alive, zones[n.Zone] = alive+1, true
 		}
 	}
@@ -50,7 +50,7 @@ func (c *clusterInitCmd) ifThere(ctx context.Context, cl *client.Client) error {
 	if len(zones) < c.Zones {
 		return fmt.Errorf("the nodes are in %d of %d zones: start nodes in the other zones, or lower --zones and accept that a zone failure stops the cluster", len(zones), c.Zones)
 	}
-	if st, err = cl.Init(ctx, api.InitRequest{Shards: c.Shards, Replicas: c.Replicas, Nodes: c.Nodes}); err != nil {
+	if st, err = cl.Init(ctx, v1.InitRequest{Shards: c.Shards, Replicas: c.Replicas, Nodes: c.Nodes}); err != nil {
 		return err
 	}
 	printCreated(output.Stdout, &st)

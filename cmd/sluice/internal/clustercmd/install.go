@@ -14,8 +14,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
@@ -145,7 +145,7 @@ func apiAddresses(machines []machine) (string, error) {
 
 func (c *clusterInstallCmd) writeEnv(ctx context.Context, cl *client.Client, flags connect.APIFlags) error {
 	name := "admin-" + time.Now().UTC().Format("20060102-150405.000")
-	created, err := cl.CreateToken(ctx, api.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
+	created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
 	if err != nil {
 		return err
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -30,7 +30,7 @@ The new node's configuration must set node.id, node.zone, node.data and the list
 // Run implements kong.
 func (c *clusterInviteCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
-		i, err := cl.Invite(ctx, api.InvitationRequest{Node: c.Node, Expires: c.Expires})
+		i, err := cl.Invite(ctx, v1.InvitationRequest{Node: c.Node, Expires: c.Expires})
 		if err != nil {
 			return err
 		}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -31,13 +31,13 @@ func (c *logLevelCmd) Run(ctx context.Context) error {
 		return errors.New("no level specified: use sluice log level debug --for 10m, for example")
 	}
 	return c.With(func(cl *client.Client) error {
-		ask := func() (api.LogLevels, error) { return cl.LogLevels(ctx) }
+		ask := func() (v1.LogLevels, error) { return cl.LogLevels(ctx) }
 		if c.Level != "" {
-			change := api.LogChange{Level: c.Level, Nodes: c.Node}
+			change := v1.LogChange{Level: c.Level, Nodes: c.Node}
 			if c.For != 0 {
 				change.For = c.For.String()
 			}
-			ask = func() (api.LogLevels, error) { return cl.SetLogLevel(ctx, change) }
+			ask = func() (v1.LogLevels, error) { return cl.SetLogLevel(ctx, change) }
 		}
 		levels, err := ask()
 		if err != nil {
@@ -57,7 +57,7 @@ func (c *logLevelCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printLogLevels(levels []api.LogLevel) error {
+func printLogLevels(levels []v1.LogLevel) error {
 	t := output.NewTable(output.Stdout, "NODE", "LEVEL", "UNTIL", "NOTE")
 	for _, l := range levels {
 		until := ""

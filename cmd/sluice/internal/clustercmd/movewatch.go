@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -27,9 +27,9 @@ const (
 type moveWatch struct {
 	*progress.Meter
 	cl        *client.Client
-	plan      api.Rebalance // the latest
-	seen      int           // moves that were seen
-	seenBytes int64         // of these
+	plan      v1.Rebalance // the latest
+	seen      int          // moves that were seen
+	seenBytes int64        // of these
 }
 
 func newMoveWatch(cl *client.Client, quiet bool) *moveWatch {
@@ -46,7 +46,7 @@ func (w *moveWatch) summary() string {
 // until looks at the plan again and again. It bears with a cluster that does not answer for a while.
 func (w *moveWatch) until(ctx context.Context, done func() (bool, error)) error {
 	for answered := time.Now(); ; {
-		plan, err := w.cl.Rebalance(ctx, api.RebalanceQuery{})
+		plan, err := w.cl.Rebalance(ctx, v1.RebalanceQuery{})
 		var problem *client.Error
 		switch {
 		case err == nil:
@@ -67,7 +67,7 @@ func (w *moveWatch) until(ctx context.Context, done func() (bool, error)) error 
 }
 
 // moves waits until none is left, or check, which may be nil, fails.
-func (w *moveWatch) moves(ctx context.Context, check func(*api.Rebalance) error) error {
+func (w *moveWatch) moves(ctx context.Context, check func(*v1.Rebalance) error) error {
 	w.Step("moving replicas")
 	left, leftBytes, able := 0, int64(0), time.Now()
 	return w.until(ctx, func() (bool, error) {
@@ -92,9 +92,9 @@ func (w *moveWatch) moves(ctx context.Context, check func(*api.Rebalance) error)
 }
 
 // obstacle says why nothing can move, "" if something can or nothing has to.
-func obstacle(plan *api.Rebalance) string {
+func obstacle(plan *v1.Rebalance) string {
 	switch {
-	case slices.ContainsFunc(plan.Moves, func(m api.PlannedMove) bool { return m.State != api.MoveWaiting }):
+	case slices.ContainsFunc(plan.Moves, func(m v1.PlannedMove) bool { return m.State != v1.MoveWaiting }):
 		return ""
 	case len(plan.Moves) > 0:
 		return plan.Moves[0].Why

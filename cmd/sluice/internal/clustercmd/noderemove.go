@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
@@ -59,10 +59,10 @@ func (c *nodesRemoveCmd) Run(ctx context.Context) error {
 }
 
 // stillDraining fails when one of some nodes serves again.
-func stillDraining(nodes ...telemetry.NodeID) func(*api.Rebalance) error {
-	return func(plan *api.Rebalance) error {
+func stillDraining(nodes ...telemetry.NodeID) func(*v1.Rebalance) error {
+	return func(plan *v1.Rebalance) error {
 		for _, id := range nodes {
-			if n := nodeIn(plan, id); n != nil && n.State == api.NodeAlive {
+			if n := nodeIn(plan, id); n != nil && n.State == v1.NodeAlive {
 				return fmt.Errorf("%s is no longer draining: it was restarted, or the drain was canceled; repeat the command to continue", id)
 			}
 		}
@@ -77,10 +77,10 @@ func evictEmpty(ctx context.Context, w *moveWatch, id telemetry.NodeID) error {
 	w.Step("evicting " + string(id))
 	for began := time.Now(); ; {
 		err := w.cl.Evict(ctx, id)
-		if err == nil || errors.Is(err, api.ErrNotFound) { // of an attempt whose answer was lost
+		if err == nil || errors.Is(err, v1.ErrNotFound) { // of an attempt whose answer was lost
 			return nil
 		}
-		if !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrUnavailable) || time.Since(began) > evictMax {
+		if !errors.Is(err, v1.ErrConflict) && !errors.Is(err, v1.ErrUnavailable) || time.Since(began) > evictMax {
 			return err
 		}
 		w.Set(0, 0, err.Error())
@@ -91,7 +91,7 @@ func evictEmpty(ctx context.Context, w *moveWatch, id telemetry.NodeID) error {
 }
 
 // awaitMoves follows the moves that a command has brought about.
-func awaitMoves(ctx context.Context, cl *client.Client, check func(*api.Rebalance) error) error {
+func awaitMoves(ctx context.Context, cl *client.Client, check func(*v1.Rebalance) error) error {
 	w := newMoveWatch(cl, false)
 	defer w.Stop()
 	if err := w.moves(ctx, check); err != nil {
@@ -109,9 +109,9 @@ func awaitDrained(ctx context.Context, cl *client.Client, id telemetry.NodeID) e
 		return err
 	}
 	w.Step("draining " + string(id))
-	began, n := time.Now(), &api.NodeLoad{}
+	began, n := time.Now(), &v1.NodeLoad{}
 	err := w.until(ctx, func() (bool, error) {
-		if n = nodeIn(&w.plan, id); n == nil || n.State != api.NodeDraining {
+		if n = nodeIn(&w.plan, id); n == nil || n.State != v1.NodeDraining {
 			return false, fmt.Errorf("%s is unreachable or no longer draining: see sluice status", id)
 		}
 		idle := n.Now.Leaders == 0 && (n.Clients == nil || *n.Clients == 0)
@@ -162,7 +162,7 @@ func (c *clusterChangesCmd) Run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case c.JSON:
-			return output.JSON(output.Stdout, api.ChangeList{Changes: changes})
+			return output.JSON(output.Stdout, v1.ChangeList{Changes: changes})
 		case len(changes) == 0:
 			fmt.Fprintln(output.Stdout, "no change in progress")
 			return nil

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -41,16 +41,16 @@ shows progress, and returns when the cluster is balanced. Interrupting it does n
 
 // Run implements kong.
 func (c *RebalanceCmd) Run(ctx context.Context) error {
-	q := api.RebalanceQuery{Add: c.Add, Remove: c.Remove, Replicas: c.Replicas}
+	q := v1.RebalanceQuery{Add: c.Add, Remove: c.Remove, Replicas: c.Replicas}
 	switch {
 	case !c.DryRun && (len(q.Add)+len(q.Remove) > 0 || q.Replicas != 0):
 		return errors.New("--add, --remove and --replicas need --dry-run; to apply the change, start a node, or use sluice nodes remove or sluice cluster replicas")
-	case c.Batch < 1 || c.Batch > api.ShedMax:
-		return fmt.Errorf("invalid --batch %d: use 1 to %d", c.Batch, api.ShedMax)
+	case c.Batch < 1 || c.Batch > v1.ShedMax:
+		return fmt.Errorf("invalid --batch %d: use 1 to %d", c.Batch, v1.ShedMax)
 	}
 	return c.With(func(cl *client.Client) error {
 		if c.Pause != 0 {
-			if err := cl.BeginChange(ctx, "pause", api.ChangeRequest{For: c.Pause.String()}); err != nil {
+			if err := cl.BeginChange(ctx, "pause", v1.ChangeRequest{For: c.Pause.String()}); err != nil {
 				return err
 			}
 		}
@@ -73,7 +73,7 @@ func (c *RebalanceCmd) Run(ctx context.Context) error {
 	})
 }
 
-func (c *RebalanceCmd) carryOut(ctx context.Context, cl *client.Client, before *api.Rebalance) error {
+func (c *RebalanceCmd) carryOut(ctx context.Context, cl *client.Client, before *v1.Rebalance) error {
 	if before.Paused {
 		if err := cl.EndChange(ctx, "pause", ""); err != nil {
 			return fmt.Errorf("end the pause: %w", err)
@@ -112,7 +112,7 @@ func (c *RebalanceCmd) carryOut(ctx context.Context, cl *client.Client, before *
 	return nil
 }
 
-func printPlan(w io.Writer, plan *api.Rebalance) error {
+func printPlan(w io.Writer, plan *v1.Rebalance) error {
 	if len(plan.Moves) > 0 {
 		t := output.NewTable(w, ">SHARD", "FROM", "TO", ">SIZE", "STATE")
 		for _, m := range plan.Moves {
@@ -144,14 +144,14 @@ func printPlan(w io.Writer, plan *api.Rebalance) error {
 }
 
 // printLoads shows what the nodes carried in one plan, and what they are to carry in another.
-func printLoads(w io.Writer, from, to *api.Rebalance) error {
+func printLoads(w io.Writer, from, to *v1.Rebalance) error {
 	change := func(before, after string) string {
 		if before == after {
 			return after
 		}
 		return before + " -> " + after
 	}
-	clients := func(n *api.NodeLoad) string {
+	clients := func(n *v1.NodeLoad) string {
 		if n.Clients == nil {
 			return "-"
 		}
@@ -160,7 +160,7 @@ func printLoads(w io.Writer, from, to *api.Rebalance) error {
 	t := output.NewTable(w, "NODE", "ZONE", "STATE", ">REPLICAS", ">LEADERS", ">SIZE", ">CLIENTS")
 	for i := range to.Nodes {
 		n := &to.Nodes[i]
-		was := cmp.Or(nodeIn(from, n.ID), &api.NodeLoad{})
+		was := cmp.Or(nodeIn(from, n.ID), &v1.NodeLoad{})
 		t.Row(string(n.ID), string(n.Zone), n.State, change(output.Count(was.Now.Replicas), output.Count(n.After.Replicas)),
 			change(output.Count(was.Now.Leaders), output.Count(n.After.Leaders)), change(output.Size(was.Now.Bytes), output.Size(n.After.Bytes)), change(clients(was), clients(n)))
 	}
@@ -168,7 +168,7 @@ func printLoads(w io.Writer, from, to *api.Rebalance) error {
 }
 
 // nodeIn is nil for a node that a plan does not have.
-func nodeIn(plan *api.Rebalance, id telemetry.NodeID) *api.NodeLoad {
+func nodeIn(plan *v1.Rebalance, id telemetry.NodeID) *v1.NodeLoad {
 	for i := range plan.Nodes {
 		if plan.Nodes[i].ID == id {
 			return &plan.Nodes[i]

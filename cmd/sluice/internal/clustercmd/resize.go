@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
@@ -65,7 +65,7 @@ func (c *shardsResizeCmd) plan(ctx context.Context, cl *client.Client) error {
 	return err
 }
 
-func printResizePlan(w io.Writer, s *api.Sharding) {
+func printResizePlan(w io.Writer, s *v1.Sharding) {
 	p := s.Plan
 	fmt.Fprintf(w, "%d shards would become %d\n", s.Shards, p.To)
 	fmt.Fprintf(w, "  moving    %s of %s devices, %s of %s sessions, %s of %s retained messages; no rows\n",
@@ -117,11 +117,11 @@ func (c *shardsResizeCmd) follow(ctx context.Context, cl *client.Client) error {
 // ResizeWhenSettled makes a change in a cluster that has just begun, and waits for its end.
 func ResizeWhenSettled(ctx context.Context, cl *client.Client, shards int) error {
 	err := cl.Resize(ctx, shards)
-	for end := time.Now().Add(resizeSilence); errors.Is(err, api.ErrConflict) && time.Now().Before(end); err = cl.Resize(ctx, shards) {
+	for end := time.Now().Add(resizeSilence); errors.Is(err, v1.ErrConflict) && time.Now().Before(end); err = cl.Resize(ctx, shards) {
 		retry.Wait(ctx, resizeLook)
 	}
 	for ; err == nil; retry.Wait(ctx, resizeLook) {
-		var s api.Sharding
+		var s v1.Sharding
 		if s, err = cl.Sharding(ctx, 0); err == nil && s.Resize == nil {
 			return missed(&s, shards)
 		}
@@ -130,7 +130,7 @@ func ResizeWhenSettled(ctx context.Context, cl *client.Client, shards int) error
 }
 
 // missed says why a change that has ended has not led to so many shards.
-func missed(s *api.Sharding, want int) error {
+func missed(s *v1.Sharding, want int) error {
 	switch {
 	case s.Shards == want:
 		return nil
@@ -140,7 +140,7 @@ func missed(s *api.Sharding, want int) error {
 	return fmt.Errorf("the cluster has %d shards: the resize was canceled or replaced by another", s.Shards)
 }
 
-func resizeNote(z *api.Resize) string {
+func resizeNote(z *v1.Resize) string {
 	switch {
 	case z.Waiting != "":
 		return "waiting: " + z.Waiting
@@ -150,7 +150,7 @@ func resizeNote(z *api.Resize) string {
 	return ""
 }
 
-func (c *shardsResizeCmd) report(s *api.Sharding, want *int) error {
+func (c *shardsResizeCmd) report(s *v1.Sharding, want *int) error {
 	if s.Resize == nil && want != nil && s.Shards != *want {
 		return missed(s, *want)
 	}
@@ -175,7 +175,7 @@ func (c *shardsResizeCmd) report(s *api.Sharding, want *int) error {
 }
 
 // shardRemark is what the list of shards says about one.
-func shardRemark(s *api.Shard) string {
+func shardRemark(s *v1.Shard) string {
 	if problem := shardProblem(s); problem != "" || !s.WithoutDevices {
 		return problem
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
@@ -67,7 +66,7 @@ func (securityCloseCmd) Help() string {
 func (c *securityCloseCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		found, err := cl.Lockouts(ctx)
-		if err != nil && (!c.Confirm || !errors.Is(err, api.ErrUnavailable)) {
+		if err != nil && (!c.Confirm || !errors.Is(err, v1.ErrUnavailable)) {
 			return err
 		}
 		if err != nil {
@@ -91,7 +90,7 @@ func (c *securityCloseCmd) Run(ctx context.Context) error {
 func closeCluster(ctx context.Context, cl *client.Client, needsToken bool) error {
 	if needsToken {
 		name := "admin-" + time.Now().UTC().Format("20060102-150405")
-		created, err := cl.CreateToken(ctx, api.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
+		created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -23,10 +23,10 @@ const (
 	batchEvery = time.Second
 )
 
-func clientsOf(plan *api.Rebalance) clientCounts {
+func clientsOf(plan *v1.Rebalance) clientCounts {
 	out := clientCounts{}
 	for _, n := range plan.Nodes {
-		if n.State == api.NodeAlive && n.Clients != nil {
+		if n.State == v1.NodeAlive && n.Clients != nil {
 			out[n.ID] = *n.Clients
 		}
 	}

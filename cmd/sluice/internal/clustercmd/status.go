@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -26,9 +26,9 @@ type StatusCmd struct {
 
 // fullStatus is what the command shows.
 type fullStatus struct {
-	api.Status
-	Ledger      *api.Ledger `json:"ledger,omitempty"`
-	LedgerError string      `json:"ledger_error,omitempty"`
+	v1.Status
+	Ledger      *v1.Ledger `json:"ledger,omitempty"`
+	LedgerError string     `json:"ledger_error,omitempty"`
 }
 
 // Run executes the command.
@@ -57,7 +57,7 @@ func (c *StatusCmd) Run(ctx context.Context) error {
 }
 
 // printAlarms gives each text a line, for scripts that search for ALARM. The code and runbook follow on the next line.
-func printAlarms(w io.Writer, st *api.Status) {
+func printAlarms(w io.Writer, st *v1.Status) {
 	for _, a := range alarm.OrTexts(st.AlarmDetails, st.Alarms) {
 		fmt.Fprintln(w, "ALARM:", a.Text)
 		if a.Code != alarm.Other { // an earlier release gives no severity
@@ -97,7 +97,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 	fmt.Fprintf(w, "\n%s\n", shardSummary(&st.Status))
 	shown := st.Shards
 	if len(shown) > shardsShown {
-		shown = slices.DeleteFunc(slices.Clone(shown), func(s api.Shard) bool { return shardProblem(&s) == "" })
+		shown = slices.DeleteFunc(slices.Clone(shown), func(s v1.Shard) bool { return shardProblem(&s) == "" })
 		slices.SortStableFunc(shown, worstFirst)
 		attention := len(shown)
 		shown = shown[:min(attention, shardsShown)]
@@ -115,7 +115,7 @@ func printStatus(w io.Writer, st *fullStatus) error {
 	return printLedger(w, st)
 }
 
-func printHeadroom(w io.Writer, st *api.Status) {
+func printHeadroom(w io.Writer, st *v1.Status) {
 	h := st.Headroom
 	if h == nil {
 		return
@@ -131,7 +131,7 @@ func printHeadroom(w io.Writer, st *api.Status) {
 const backlogHoursMax = 24 * 365
 
 // printBacklogs is a line per node that says how much waits for the store.
-func printBacklogs(w io.Writer, nodes []api.Node) {
+func printBacklogs(w io.Writer, nodes []v1.Node) {
 	first := true
 	for _, n := range nodes {
 		b := n.Backlog
@@ -153,7 +153,7 @@ func printBacklogs(w io.Writer, nodes []api.Node) {
 
 // printDamages is a line per file that was found damaged: most of them are
 // repaired, but a disk that rots is to be replaced.
-func printDamages(w io.Writer, nodes []api.Node) {
+func printDamages(w io.Writer, nodes []v1.Node) {
 	first := true
 	for _, n := range nodes {
 		for _, d := range n.Damages {
@@ -167,7 +167,7 @@ func printDamages(w io.Writer, nodes []api.Node) {
 }
 
 // printNodes is a line per node with what it carries.
-func printNodes(w io.Writer, st *api.Status) error {
+func printNodes(w io.Writer, st *v1.Status) error {
 	leads, holds := map[telemetry.NodeID]int{}, map[telemetry.NodeID]int{}
 	for i := range st.Shards {
 		leads[st.Shards[i].Leader]++
@@ -191,7 +191,7 @@ func lagText(lag *uint64) string {
 }
 
 // shardLag is how many entries are committed and not applied.
-func shardLag(s *api.Shard) uint64 {
+func shardLag(s *v1.Shard) uint64 {
 	if s.Applied >= s.Committed {
 		return 0
 	}
@@ -202,10 +202,10 @@ func shardLag(s *api.Shard) uint64 {
 const lagNoticed = 1000
 
 // shardProblem is why a shard needs attention, "" for none.
-func shardProblem(s *api.Shard) string {
+func shardProblem(s *v1.Shard) string {
 	voters := 0
 	for _, r := range s.Replicas {
-		if r.Role != api.RoleNonvoter {
+		if r.Role != v1.RoleNonvoter {
 			voters++
 		}
 	}
@@ -221,7 +221,7 @@ func shardProblem(s *api.Shard) string {
 }
 
 // worstFirst puts shards without a leader first, then those furthest behind.
-func worstFirst(a, b api.Shard) int {
+func worstFirst(a, b v1.Shard) int {
 	if lost := (a.Leader == ""); lost != (b.Leader == "") {
 		if lost {
 			return -1
@@ -231,7 +231,7 @@ func worstFirst(a, b api.Shard) int {
 	return cmp.Compare(shardLag(&b), shardLag(&a))
 }
 
-func leaderless(st *api.Status) (lost int) {
+func leaderless(st *v1.Status) (lost int) {
 	for i := range st.Shards {
 		if st.Shards[i].Leader == "" {
 			lost++
@@ -240,7 +240,7 @@ func leaderless(st *api.Status) (lost int) {
 	return lost
 }
 
-func shardSummary(st *api.Status) string {
+func shardSummary(st *v1.Status) string {
 	var lag uint64
 	var backlog int64
 	for i := range st.Shards {
@@ -248,7 +248,7 @@ func shardSummary(st *api.Status) string {
 		backlog += st.Shards[i].BacklogBytes
 	}
 	text := "shards: " + output.Count(len(st.Shards))
-	if i := slices.IndexFunc(st.Shards, func(s api.Shard) bool { return s.WithoutDevices }); i >= 0 {
+	if i := slices.IndexFunc(st.Shards, func(s v1.Shard) bool { return s.WithoutDevices }); i >= 0 {
 		text = fmt.Sprintf("shards: %s and %s without devices", output.Count(i), output.Count(len(st.Shards)-i))
 	}
 	if lost := leaderless(st); lost > 0 {
@@ -264,7 +264,7 @@ func shardSummary(st *api.Status) string {
 
 // printShards is a line per shard. Replicas are the leader first, nonvoters in
 // parentheses.
-func printShards(w io.Writer, shards []api.Shard) error {
+func printShards(w io.Writer, shards []v1.Shard) error {
 	t := output.NewTable(w, ">SHARD", "LEADER", "REPLICAS", ">COMMITTED", ">LAG", ">UNFLUSHED", ">BACKLOG", "NOTE")
 	for i := range shards {
 		s := &shards[i]
@@ -281,11 +281,11 @@ func printShards(w io.Writer, shards []api.Shard) error {
 	return t.Flush()
 }
 
-func replicas(s *api.Shard) string {
+func replicas(s *v1.Shard) string {
 	var names []string
 	for _, r := range s.Replicas {
 		name := fmt.Sprintf("%s/%s", r.Node, r.Zone)
-		if r.Role == api.RoleNonvoter {
+		if r.Role == v1.RoleNonvoter {
 			name = "(" + name + ")"
 		}
 		names = append(names, name)

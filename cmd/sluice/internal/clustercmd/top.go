@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
@@ -47,14 +47,14 @@ func (c *TopCmd) Run(ctx context.Context) error {
 		return fmt.Errorf("invalid --interval %v: each refresh queries all nodes, use %v or more", c.Interval, topIntervalMin)
 	case c.Count != nil && *c.Count < 0:
 		return fmt.Errorf("invalid --count %d: use 1 or more, or 0 to run until Ctrl-C", *c.Count)
-	case c.Devices < 0 || c.Devices > api.HotDevicesMax:
-		return fmt.Errorf("invalid --devices %d: use 0 to %d", c.Devices, api.HotDevicesMax)
+	case c.Devices < 0 || c.Devices > v1.HotDevicesMax:
+		return fmt.Errorf("invalid --devices %d: use 0 to %d", c.Devices, v1.HotDevicesMax)
 	}
 	source := newLiveSource(c.APIFlags, c.Devices)
 	source.clientsBy = c.By
 	screen := c.Count == nil && !c.JSON && progress.Columns(os.Stdout) > 0 && term.IsTerminal(int(os.Stdin.Fd()))
 	if screen {
-		source.devices = api.HotDevicesMax
+		source.devices = v1.HotDevicesMax
 	}
 	first, err := source.look(ctx)
 	switch {
@@ -69,7 +69,7 @@ func (c *TopCmd) Run(ctx context.Context) error {
 }
 
 // print prints one look after the other. One that fails is a line on stderr, and the error if it is the last.
-func (c *TopCmd) print(ctx context.Context, source *liveSource, live *api.Live) (failed error) {
+func (c *TopCmd) print(ctx context.Context, source *liveSource, live *v1.Live) (failed error) {
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	for n := 1; ; n++ {
@@ -120,7 +120,7 @@ func newLiveSource(flag connect.APIFlags, devices int) *liveSource {
 }
 
 // look returns the first answer, or why the node that was asked first gave none.
-func (s *liveSource) look(ctx context.Context) (_ *api.Live, first error) {
+func (s *liveSource) look(ctx context.Context) (_ *v1.Live, first error) {
 	all := slices.Concat([]string{s.last}, s.named, s.learned)
 	for i, address := range all {
 		if slices.Index(all, address) < i {
@@ -140,18 +140,18 @@ func (s *liveSource) look(ctx context.Context) (_ *api.Live, first error) {
 	return nil, first
 }
 
-func (s *liveSource) ask(ctx context.Context, address string) (*api.Live, error) {
+func (s *liveSource) ask(ctx context.Context, address string) (*v1.Live, error) {
 	ctx, cancel := context.WithTimeout(ctx, topAnswerMax)
 	defer cancel()
 	flag := s.flag
 	flag.API = address
-	var live api.Live
+	var live v1.Live
 	err := flag.With(func(cl *client.Client) (err error) {
 		live, err = cl.Live(ctx, s.devices)
 		return err
 	})
 	switch {
-	case errors.Is(err, api.ErrNotFound):
+	case errors.Is(err, v1.ErrNotFound):
 		return nil, fmt.Errorf("not a Sluice node, or an earlier version without live statistics: choose another with --api (%w)", err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("no response from the node for %v: choose another with --api", topAnswerMax)
@@ -163,13 +163,13 @@ func (s *liveSource) ask(ctx context.Context, address string) (*api.Live, error)
 
 // learn takes the addresses of the other nodes, if this one was reached at the address that the cluster has for it.
 // Otherwise there is a tunnel or a load balancer between, and the token would go to whoever has those addresses here.
-func (s *liveSource) learn(address string, live *api.Live) {
+func (s *liveSource) learn(address string, live *v1.Live) {
 	u, err := url.Parse(address)
 	if err != nil {
 		return
 	}
 	host := strings.Replace(u.Host, "localhost:", "127.0.0.1:", 1)
-	if !slices.ContainsFunc(live.Nodes, func(n api.LiveNode) bool { return n.ID == live.Node && n.HTTP == host }) {
+	if !slices.ContainsFunc(live.Nodes, func(n v1.LiveNode) bool { return n.ID == live.Node && n.HTTP == host }) {
 		return
 	}
 	var answering, others []string

@@ -8,18 +8,18 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-func busyCluster() *api.Live {
-	flow := api.Traffic{Messages: 123456, Latency: &api.Latency{P50: 0.002, P99: 0.04, Max: 2}}
-	l := &api.Live{ClusterID: "c", Node: "n0", Traffic: flow, Alarms: []string{"a receiver said \x1b[2J\x1b]0;title\a\nand more", strings.Repeat("long ", 60)}}
+func busyCluster() *v1.Live {
+	flow := v1.Traffic{Messages: 123456, Latency: &v1.Latency{P50: 0.002, P99: 0.04, Max: 2}}
+	l := &v1.Live{ClusterID: "c", Node: "n0", Traffic: flow, Alarms: []string{"a receiver said \x1b[2J\x1b]0;title\a\nand more", strings.Repeat("long ", 60)}}
 	for i := range 30 {
 		id := telemetry.NodeID(fmt.Sprint("n", i))
-		l.Nodes = append(l.Nodes, api.LiveNode{ID: id, Zone: "z\x1b[31m", State: "alive", HTTP: fmt.Sprint("127.0.0.1:", 8080+i), Traffic: flow})
-		l.Shards = append(l.Shards, api.LiveShard{ID: telemetry.ShardID(i), Leader: id, Traffic: flow})
-		l.Devices = append(l.Devices, api.HotDevice{ID: strings.Repeat("d", 128-i), Messages: 777})
+		l.Nodes = append(l.Nodes, v1.LiveNode{ID: id, Zone: "z\x1b[31m", State: "alive", HTTP: fmt.Sprint("127.0.0.1:", 8080+i), Traffic: flow})
+		l.Shards = append(l.Shards, v1.LiveShard{ID: telemetry.ShardID(i), Leader: id, Traffic: flow})
+		l.Devices = append(l.Devices, v1.HotDevice{ID: strings.Repeat("d", 128-i), Messages: 777})
 	}
 	l.Nodes[29].Error, l.Shards[29].Leader = "does not answer", ""
 	return l
@@ -33,7 +33,7 @@ func frameText(v *topView, width, height int) (text string) {
 }
 
 func TestTopFitsEveryTerminalAndTextStaysText(t *testing.T) {
-	for _, live := range []*api.Live{busyCluster(), {}} {
+	for _, live := range []*v1.Live{busyCluster(), {}} {
 		for _, only := range []byte{0, 'n', 's', 'd', 'a'} {
 			for _, width := range []int{1, 2, 17, 80, 300} {
 				for _, height := range []int{1, 2, 3, 5, 8, 9, 10, 13, 16, 24, 200} {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
@@ -68,10 +68,10 @@ func (t *topTable) lines(width int) (out []topLine) {
 	return out
 }
 
-func liveTables(l *api.Live, width int) []*topTable {
+func liveTables(l *v1.Live, width int) []*topTable {
 	nodes := &topTable{key: 'n', what: "nodes", titles: []string{"NODE", "ZONE", "STATE", ">MSG/S", ">P50", ">P99", ">LEADS", ">CLIENTS", ">BACKLOG", ">WAITING", ">REFUSED", ">LOG", ">LEFT"}}
 	all := slices.Clone(l.Nodes)
-	slices.SortStableFunc(all, func(a, b api.LiveNode) int { return cmp.Compare(len(b.Error), len(a.Error)) })
+	slices.SortStableFunc(all, func(a, b v1.LiveNode) int { return cmp.Compare(len(b.Error), len(a.Error)) })
 	for i := range all {
 		n := &all[i]
 		p50, p99 := latencies(n.Latency)
@@ -98,7 +98,7 @@ func liveTables(l *api.Live, width int) []*topTable {
 }
 
 // clientTables omits a table without rows.
-func clientTables(l *api.Live, width int) []*topTable {
+func clientTables(l *v1.Live, width int) []*topTable {
 	clients := &topTable{key: 'c', what: "clients", titles: []string{"CLIENT", ">MSG/S", ">READINGS/S", ">BYTES/S", ">CONNECTS/S", "ADDRESS", "LOGIN", "GATEWAY"}}
 	for i := range l.BusiestClients {
 		c := &l.BusiestClients[i]
@@ -112,10 +112,10 @@ func clientTables(l *api.Live, width int) []*topTable {
 	return slices.DeleteFunc([]*topTable{clients, addresses}, func(t *topTable) bool { return len(t.rows) == 0 })
 }
 
-func troubled(s *api.LiveShard) bool { return s.Leader == "" || s.Failed > 0 }
+func troubled(s *v1.LiveShard) bool { return s.Leader == "" || s.Failed > 0 }
 
 // busiestFirst puts shards in trouble before all others.
-func busiestFirst(a, b api.LiveShard) int {
+func busiestFirst(a, b v1.LiveShard) int {
 	if x := troubled(&a); x != troubled(&b) {
 		if x {
 			return -1
@@ -126,7 +126,7 @@ func busiestFirst(a, b api.LiveShard) int {
 }
 
 // liveSummary is the whole cluster in a few lines, parts of which are to stay together.
-func liveSummary(l *api.Live) [][]string {
+func liveSummary(l *v1.Live) [][]string {
 	head := []string{"sluice top " + l.Time.Time().Format("2006-01-02 15:04:05") + " UTC", "answered by " + output.Printable(string(l.Node))}
 	if l.ClusterID == "" {
 		return [][]string{head, {"the cluster is not initialised: sluice cluster init"}}
@@ -166,7 +166,7 @@ func liveSummary(l *api.Live) [][]string {
 }
 
 // liveRemarks are the alarms and notices.
-func liveRemarks(l *api.Live) (out []topLine) {
+func liveRemarks(l *v1.Live) (out []topLine) {
 	for _, a := range l.Alarms {
 		out = append(out, topLine{"ALARM: " + output.Printable(obs.OneLine(a)), styleAlarm})
 	}
@@ -177,7 +177,7 @@ func liveRemarks(l *api.Live) (out []topLine) {
 }
 
 // plainLive is everything, for a pipe.
-func plainLive(l *api.Live) (out []string) {
+func plainLive(l *v1.Live) (out []string) {
 	for _, parts := range liveSummary(l) {
 		out = append(out, strings.Join(parts, ", "))
 	}
@@ -195,7 +195,7 @@ const topKeys = "q quit, n nodes, s shards, d devices, c clients, i addresses, a
 
 // topView is what a terminal shows.
 type topView struct {
-	live    *api.Live
+	live    *v1.Live
 	trouble string // why that is not the present
 	only    byte   // the key of the list that is shown alone, 0 for all
 	from    int    // its first row
@@ -316,7 +316,7 @@ func perSecond(rate float64) string {
 	return output.Count(int64(math.Round(rate)))
 }
 
-func latencies(l *api.Latency) (p50, p99 string) {
+func latencies(l *v1.Latency) (p50, p99 string) {
 	if l == nil {
 		return "-", "-"
 	}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/termsafe"
@@ -28,12 +28,12 @@ const (
 const staleAfter = 4 * time.Second
 
 type looked struct {
-	live *api.Live
+	live *v1.Live
 	err  error
 }
 
 // watchLive has the terminal until the user quits, and leaves it as it was.
-func watchLive(ctx context.Context, source *liveSource, first *api.Live, interval time.Duration) error {
+func watchLive(ctx context.Context, source *liveSource, first *v1.Live, interval time.Duration) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	signals := make(chan os.Signal, 4)

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/upgrade"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -62,7 +62,7 @@ type upgradeStatusCmd struct {
 // upgradeStatus is the part of a status that is about releases.
 type upgradeStatus struct {
 	FeatureLevel uint32        `json:"feature_level,omitempty"`
-	Upgrade      *api.Upgrade  `json:"upgrade,omitempty"`
+	Upgrade      *v1.Upgrade   `json:"upgrade,omitempty"`
 	Nodes        []nodeRelease `json:"nodes"`
 }
 

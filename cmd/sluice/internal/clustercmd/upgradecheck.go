@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/upgrade"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/upgradecheck"
@@ -49,7 +49,7 @@ func (c *upgradeCheckCmd) Run(ctx context.Context) error {
 }
 
 // check precedes the first restart. It prints to standard error, because scripts read the list of nodes.
-func (c *upgradeNodesCmd) check(ctx context.Context, roll *upgrade.Roll, st *api.Status) error {
+func (c *upgradeNodesCmd) check(ctx context.Context, roll *upgrade.Roll, st *v1.Status) error {
 	target := targetLevel(roll, st)
 	if c.SkipCheck || target <= st.FeatureLevel { // a rollback or a restart must never be held up
 		return nil
@@ -68,7 +68,7 @@ func (c *upgradeNodesCmd) check(ctx context.Context, roll *upgrade.Roll, st *api
 }
 
 // targetLevel returns the feature level of the release to install. A version that no node runs is assumed to be this release.
-func targetLevel(roll *upgrade.Roll, st *api.Status) uint32 {
+func targetLevel(roll *upgrade.Roll, st *v1.Status) uint32 {
 	if roll.Level > 0 {
 		return roll.Level
 	}

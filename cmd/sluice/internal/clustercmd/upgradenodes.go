@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/upgrade"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
@@ -51,7 +51,7 @@ func (c *upgradeNodesCmd) Run(ctx context.Context) error {
 	if err := c.findRelease(ctx, roll); err != nil {
 		return err
 	}
-	roll.Restart = func(ctx context.Context, n api.Node) error { return c.restart(ctx, &n, roll.Version) }
+	roll.Restart = func(ctx context.Context, n v1.Node) error { return c.restart(ctx, &n, roll.Version) }
 	st, err := c.status(ctx)
 	if err != nil {
 		return err
@@ -84,20 +84,20 @@ func (c *upgradeNodesCmd) Run(ctx context.Context) error {
 	return nil
 }
 
-func (c *upgradeNodesCmd) run(ctx context.Context, roll *upgrade.Roll, plan []api.Node) error {
+func (c *upgradeNodesCmd) run(ctx context.Context, roll *upgrade.Roll, plan []v1.Node) error {
 	p := progress.Start(false, "restarting nodes")
 	defer p.Stop()
 	roll.Waiting = func(done, total int, what string) { p.Set(int64(done), int64(total), what) }
-	roll.Done = func(n api.Node, took time.Duration) {
+	roll.Done = func(n v1.Node, took time.Duration) {
 		p.Printf("%s runs %s and caught up in %v\n", n.ID, roll.Version, took.Round(100*time.Millisecond))
 	}
 	return c.ask(func(cl *client.Client) error {
-		if plan[0].State != api.NodeAlive { // whatever else is under way may be waiting for that node
+		if plan[0].State != v1.NodeAlive { // whatever else is under way may be waiting for that node
 			return roll.Run(ctx, plan)
 		}
-		release, err := cl.HoldChange(ctx, api.Change{Kind: "upgrade", What: "to " + roll.Version})
+		release, err := cl.HoldChange(ctx, v1.Change{Kind: "upgrade", What: "to " + roll.Version})
 		switch {
-		case errors.Is(err, api.ErrNotFound): // the release before announces no changes
+		case errors.Is(err, v1.ErrNotFound): // the release before announces no changes
 		case err != nil:
 			return err
 		case roll.Level > 0 && roll.Level < feature.Operations: // nor could it take one back
@@ -168,7 +168,7 @@ func (c *upgradeNodesCmd) ask(f func(*client.Client) error) error {
 	return err
 }
 
-func (c *upgradeNodesCmd) status(ctx context.Context) (st api.Status, err error) {
+func (c *upgradeNodesCmd) status(ctx context.Context) (st v1.Status, err error) {
 	err = c.ask(func(cl *client.Client) error {
 		st, err = cl.Status(ctx)
 		return err
@@ -177,7 +177,7 @@ func (c *upgradeNodesCmd) status(ctx context.Context) (st api.Status, err error)
 }
 
 // statusAgain is status for a token that was good at first.
-func (c *upgradeNodesCmd) statusAgain(ctx context.Context) (api.Status, error) {
+func (c *upgradeNodesCmd) statusAgain(ctx context.Context) (v1.Status, error) {
 	st, err := c.status(ctx)
 	if problem, ok := errors.AsType[*client.Error](err); ok && problem.Status == http.StatusUnauthorized {
 		err = fmt.Errorf("%w (%s): a node regenerates admin.token when it starts, so use a token from `sluice token create`", upgrade.ErrDenied, problem.Detail)
@@ -186,7 +186,7 @@ func (c *upgradeNodesCmd) statusAgain(ctx context.Context) (api.Status, error) {
 }
 
 // restart passes what the cluster says of a node in variables, so that no shell reads it as a command.
-func (c *upgradeNodesCmd) restart(ctx context.Context, n *api.Node, version string) error {
+func (c *upgradeNodesCmd) restart(ctx context.Context, n *v1.Node, version string) error {
 	if c.Local != "" {
 		return devcluster.Replace(ctx, c.Local, string(n.ID), c.Binary)
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
@@ -120,10 +120,10 @@ func (a *APIFlags) explain(err error) error {
 }
 
 // brokersOf are the MQTT addresses of the nodes that can be expected to answer.
-func brokersOf(st *api.Status) ([]string, error) {
+func brokersOf(st *v1.Status) ([]string, error) {
 	var out []string
 	for _, n := range st.Nodes {
-		if n.MQTT != "" && (n.State == api.NodeAlive || n.State == api.NodeSuspect) {
+		if n.MQTT != "" && (n.State == v1.NodeAlive || n.State == v1.NodeSuspect) {
 			out = append(out, n.MQTT)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
@@ -104,9 +104,9 @@ func (a APIFlags) relay(ctx context.Context) (publisher.Relay, error) {
 	}
 	var current atomic.Int64
 	relay := func(ctx context.Context, name string, batch []publisher.Message) ([]publisher.Ack, error) {
-		body := api.PublishBatch{Client: name, Publishes: make([]api.BatchPublish, len(batch))}
+		body := v1.PublishBatch{Client: name, Publishes: make([]v1.BatchPublish, len(batch))}
 		for i, m := range batch {
-			body.Publishes[i] = api.BatchPublish{Topic: m.Topic, Payload: m.Payload, PacketID: m.PacketID, Dup: m.Dup}
+			body.Publishes[i] = v1.BatchPublish{Topic: m.Topic, Payload: m.Payload, PacketID: m.PacketID, Dup: m.Dup}
 		}
 		at := current.Load()
 		answer, err := nodes[at].PublishBatch(ctx, &body)

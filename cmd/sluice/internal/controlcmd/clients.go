@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -61,7 +61,7 @@ func (c *clientsListCmd) Run(ctx context.Context) error {
 		return c.With(func(cl *client.Client) error { return countClients(ctx, cl, q) })
 	}
 	if c.Limit > 0 {
-		q.Page = min(c.Limit+1, api.ClientsLimitMax)
+		q.Page = min(c.Limit+1, v1.ClientsLimitMax)
 	}
 	return c.With(func(cl *client.Client) error {
 		err := listing.Print(c.Selected(), "clients", c.Limit, clientColumns, cl.MQTTClients(ctx, q))
@@ -73,7 +73,7 @@ func (c *clientsListCmd) Run(ctx context.Context) error {
 }
 
 func countClients(ctx context.Context, cl *client.Client, q client.ClientsQuery) error {
-	q.Page = api.ClientsLimitMax
+	q.Page = v1.ClientsLimitMax
 	n := 0
 	for _, err := range cl.MQTTClients(ctx, q) {
 		if err != nil {
@@ -97,42 +97,42 @@ func printConnected(ctx context.Context, cl *client.Client) {
 	}
 }
 
-var clientColumns = []listing.Column[api.MQTTClient]{
-	{Name: "client_id", Title: "CLIENT", Cell: func(c *api.MQTTClient) string { return c.ID }},
-	{Name: "connected", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.FormatBool(c.Connected) }},
+var clientColumns = []listing.Column[v1.MQTTClient]{
+	{Name: "client_id", Title: "CLIENT", Cell: func(c *v1.MQTTClient) string { return c.ID }},
+	{Name: "connected", Title: "", Cell: func(c *v1.MQTTClient) string { return strconv.FormatBool(c.Connected) }},
 	{Name: "", Title: "STATE", Cell: clientState},
-	{Name: "node", Title: "NODE", Cell: func(c *api.MQTTClient) string { return string(c.Node) }},
-	{Name: "identity", Title: "", Cell: func(c *api.MQTTClient) string { return c.Identity }},
-	{Name: "address", Title: "ADDRESS", Cell: func(c *api.MQTTClient) string { return c.Address }},
-	{Name: "transport", Title: "", Cell: func(c *api.MQTTClient) string { return c.Transport }},
-	{Name: "protocol", Title: "MQTT", Cell: func(c *api.MQTTClient) string { return c.Protocol }},
+	{Name: "node", Title: "NODE", Cell: func(c *v1.MQTTClient) string { return string(c.Node) }},
+	{Name: "identity", Title: "", Cell: func(c *v1.MQTTClient) string { return c.Identity }},
+	{Name: "address", Title: "ADDRESS", Cell: func(c *v1.MQTTClient) string { return c.Address }},
+	{Name: "transport", Title: "", Cell: func(c *v1.MQTTClient) string { return c.Transport }},
+	{Name: "protocol", Title: "MQTT", Cell: func(c *v1.MQTTClient) string { return c.Protocol }},
 	{Name: "keep_alive_seconds", Title: "", Cell: keepAlive},
-	{Name: "since", Title: "SINCE", Cell: func(c *api.MQTTClient) string { return c.Since.String() }},
-	{Name: "durable", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.FormatBool(c.Durable) }},
-	{Name: "expiry_seconds", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.FormatInt(c.Expiry, 10) }},
-	{Name: "ends", Title: "", Cell: func(c *api.MQTTClient) string { return optionalTime(c.Ends) }},
-	{Name: "subscriptions", Title: ">SUBSCRIPTIONS", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.Subscriptions) }},
-	{Name: "queued", Title: ">QUEUED", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.Queued) }},
-	{Name: "queued_bytes", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.QueuedBytes) }},
-	{Name: "in_flight", Title: "", Cell: func(c *api.MQTTClient) string { return strconv.Itoa(c.InFlight) }},
-	{Name: "username", Title: "USER", Cell: func(c *api.MQTTClient) string { return c.User }},
+	{Name: "since", Title: "SINCE", Cell: func(c *v1.MQTTClient) string { return c.Since.String() }},
+	{Name: "durable", Title: "", Cell: func(c *v1.MQTTClient) string { return strconv.FormatBool(c.Durable) }},
+	{Name: "expiry_seconds", Title: "", Cell: func(c *v1.MQTTClient) string { return strconv.FormatInt(c.Expiry, 10) }},
+	{Name: "ends", Title: "", Cell: func(c *v1.MQTTClient) string { return optionalTime(c.Ends) }},
+	{Name: "subscriptions", Title: ">SUBSCRIPTIONS", Cell: func(c *v1.MQTTClient) string { return strconv.Itoa(c.Subscriptions) }},
+	{Name: "queued", Title: ">QUEUED", Cell: func(c *v1.MQTTClient) string { return strconv.Itoa(c.Queued) }},
+	{Name: "queued_bytes", Title: "", Cell: func(c *v1.MQTTClient) string { return strconv.Itoa(c.QueuedBytes) }},
+	{Name: "in_flight", Title: "", Cell: func(c *v1.MQTTClient) string { return strconv.Itoa(c.InFlight) }},
+	{Name: "username", Title: "USER", Cell: func(c *v1.MQTTClient) string { return c.User }},
 }
 
-func clientState(c *api.MQTTClient) string {
+func clientState(c *v1.MQTTClient) string {
 	if c.Connected {
 		return "connected"
 	}
 	return "away"
 }
 
-func keepAlive(c *api.MQTTClient) string {
+func keepAlive(c *v1.MQTTClient) string {
 	if c.KeepAlive == nil {
 		return ""
 	}
 	return strconv.Itoa(*c.KeepAlive)
 }
 
-func optionalTime(t *api.Time) string {
+func optionalTime(t *v1.Time) string {
 	if t == nil {
 		return ""
 	}
@@ -158,7 +158,7 @@ func (c *clientsShowCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printClient(w io.Writer, c *api.MQTTClient) error {
+func printClient(w io.Writer, c *v1.MQTTClient) error {
 	if c.Connected {
 		fmt.Fprintf(w, "%s  connected to %s since %s\n", output.Printable(c.ID), c.Node, c.Since)
 	} else {
@@ -247,7 +247,7 @@ func (c *clientsDisconnectCmd) Run(ctx context.Context) error {
 	})
 }
 
-func outcome(d *api.Disconnected) string {
+func outcome(d *v1.Disconnected) string {
 	switch {
 	case d.Ended && d.Connected:
 		return "disconnected, session ended"

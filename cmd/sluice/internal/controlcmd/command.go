@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -54,7 +54,7 @@ type commandSendCmd struct {
 }
 
 func (c *commandSendCmd) Run(ctx context.Context) error {
-	fleet := api.FleetCommandRequest{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}}
+	fleet := v1.FleetCommandRequest{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}}
 	device, args := "", c.Args
 	if fleet.Targets.Empty() {
 		if len(args) == 0 || args[0] == "" {
@@ -66,9 +66,9 @@ func (c *commandSendCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := api.CommandRequest{ID: c.ID, Name: c.Name, CommandContent: content, Timeout: c.Timeout.String(), AtMostOnce: c.AtMostOnce}
+	r := v1.CommandRequest{ID: c.ID, Name: c.Name, CommandContent: content, Timeout: c.Timeout.String(), AtMostOnce: c.AtMostOnce}
 	if r.ID == "" {
-		r.ID = api.NewCommandID()
+		r.ID = v1.NewCommandID()
 	}
 	fleet.CommandRequest = r
 	return c.With(func(cl *client.Client) error {
@@ -100,7 +100,7 @@ func (c *commandSendCmd) unsure(err error, id string) error {
 	return err
 }
 
-func (c *commandSendCmd) content(args []string) (out api.CommandContent, err error) {
+func (c *commandSendCmd) content(args []string) (out v1.CommandContent, err error) {
 	var payload []byte
 	switch {
 	case len(args) > 1:
@@ -154,7 +154,7 @@ func readPayload(file string) ([]byte, error) {
 	return b, nil
 }
 
-func (c *commandSendCmd) sendFleet(ctx context.Context, cl *client.Client, r *api.FleetCommandRequest) error {
+func (c *commandSendCmd) sendFleet(ctx context.Context, cl *client.Client, r *v1.FleetCommandRequest) error {
 	sent, err := cl.SendFleetCommand(ctx, *r)
 	if err != nil {
 		return c.unsure(err, r.ID)
@@ -174,18 +174,18 @@ func (c *commandSendCmd) sendFleet(ctx context.Context, cl *client.Client, r *ap
 	return err
 }
 
-func (w *commandWait) awaitOne(ctx context.Context, cl *client.Client, device, id string) (api.Command, error) {
+func (w *commandWait) awaitOne(ctx context.Context, cl *client.Client, device, id string) (v1.Command, error) {
 	defer progress.Start(w.JSON, fmt.Sprintf("waiting up to %v for the device", w.Wait)).Stop()
 	return cl.Command(ctx, device, id, w.Wait)
 }
 
-func (w *commandWait) awaitAll(ctx context.Context, cl *client.Client, id string) (api.FleetCommand, error) {
+func (w *commandWait) awaitAll(ctx context.Context, cl *client.Client, id string) (v1.FleetCommand, error) {
 	defer progress.Start(w.JSON, fmt.Sprintf("waiting up to %v for the devices", w.Wait)).Stop()
 	return cl.FleetCommand(ctx, id, w.Wait)
 }
 
 // one prints a command; after a wait it is an error unless it has succeeded.
-func (w *commandWait) one(c *api.Command) (err error) {
+func (w *commandWait) one(c *v1.Command) (err error) {
 	if w.JSON {
 		err = output.JSON(output.Stdout, c)
 	} else {
@@ -205,7 +205,7 @@ func (w *commandWait) one(c *api.Command) (err error) {
 }
 
 // all is one for a fleet; whole is what --json prints.
-func (w *commandWait) all(ctx context.Context, cl *client.Client, f *api.FleetCommand, whole any) (err error) {
+func (w *commandWait) all(ctx context.Context, cl *client.Client, f *v1.FleetCommand, whole any) (err error) {
 	if w.JSON {
 		err = output.JSON(output.Stdout, whole)
 	} else {
@@ -234,7 +234,7 @@ func (c *commandListCmd) Run(ctx context.Context) error {
 	}
 	q := client.CommandsQuery{Device: c.Device, ID: c.ID, Statuses: c.Status}
 	if c.Limit > 0 {
-		q.Page = min(c.Limit+1, api.CommandsLimitMax)
+		q.Page = min(c.Limit+1, v1.CommandsLimitMax)
 	}
 	return c.With(func(cl *client.Client) error {
 		return listing.Print(c.Selected(), "commands", c.Limit, commandColumns, cl.Commands(ctx, q))

@@ -10,31 +10,31 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/commands"
 )
 
-var commandColumns = []listing.Column[api.Command]{
-	{Name: "device_id", Title: "DEVICE", Cell: func(c *api.Command) string { return c.Device }},
-	{Name: "id", Title: "ID", Cell: func(c *api.Command) string { return c.ID }},
-	{Name: "status", Title: "STATUS", Cell: func(c *api.Command) string { return c.Status }},
-	{Name: "created", Title: "CREATED", Cell: func(c *api.Command) string { return c.Created.String() }},
-	{Name: "deadline", Title: "", Cell: func(c *api.Command) string { return c.Deadline.String() }},
-	{Name: "sent", Title: "", Cell: func(c *api.Command) string { return optionalTime(c.Sent) }},
-	{Name: "acknowledged", Title: "", Cell: func(c *api.Command) string { return optionalTime(c.Acknowledged) }},
-	{Name: "updated", Title: "", Cell: func(c *api.Command) string { return c.Updated.String() }},
-	{Name: ">attempts", Title: "", Cell: func(c *api.Command) string { return strconv.Itoa(c.Attempts) }},
-	{Name: "name", Title: "", Cell: func(c *api.Command) string { return c.Name }},
-	{Name: "payload", Title: "", Cell: func(c *api.Command) string {
+var commandColumns = []listing.Column[v1.Command]{
+	{Name: "device_id", Title: "DEVICE", Cell: func(c *v1.Command) string { return c.Device }},
+	{Name: "id", Title: "ID", Cell: func(c *v1.Command) string { return c.ID }},
+	{Name: "status", Title: "STATUS", Cell: func(c *v1.Command) string { return c.Status }},
+	{Name: "created", Title: "CREATED", Cell: func(c *v1.Command) string { return c.Created.String() }},
+	{Name: "deadline", Title: "", Cell: func(c *v1.Command) string { return c.Deadline.String() }},
+	{Name: "sent", Title: "", Cell: func(c *v1.Command) string { return optionalTime(c.Sent) }},
+	{Name: "acknowledged", Title: "", Cell: func(c *v1.Command) string { return optionalTime(c.Acknowledged) }},
+	{Name: "updated", Title: "", Cell: func(c *v1.Command) string { return c.Updated.String() }},
+	{Name: ">attempts", Title: "", Cell: func(c *v1.Command) string { return strconv.Itoa(c.Attempts) }},
+	{Name: "name", Title: "", Cell: func(c *v1.Command) string { return c.Name }},
+	{Name: "payload", Title: "", Cell: func(c *v1.Command) string {
 		return oneLine(c.Payload) + c.Text + base64.StdEncoding.EncodeToString(c.Binary)
 	}},
-	{Name: "reason_code", Title: "", Cell: func(c *api.Command) string { return c.ReasonCode }},
-	{Name: "reason", Title: "", Cell: func(c *api.Command) string { return c.Reason }},
-	{Name: "result", Title: "", Cell: func(c *api.Command) string { return oneLine(c.Result) }},
-	{Name: "", Title: "COMMAND", Cell: func(c *api.Command) string { return output.Joined(c.Name, commandPayload(c)) }},
+	{Name: "reason_code", Title: "", Cell: func(c *v1.Command) string { return c.ReasonCode }},
+	{Name: "reason", Title: "", Cell: func(c *v1.Command) string { return c.Reason }},
+	{Name: "result", Title: "", Cell: func(c *v1.Command) string { return oneLine(c.Result) }},
+	{Name: "", Title: "COMMAND", Cell: func(c *v1.Command) string { return output.Joined(c.Name, commandPayload(c)) }},
 	{Name: "", Title: "OUTCOME", Cell: commandOutcome},
 }
 
@@ -45,7 +45,7 @@ func oneLine(raw json.RawMessage) string {
 	return b.String()
 }
 
-func commandPayload(c *api.Command) string {
+func commandPayload(c *v1.Command) string {
 	switch {
 	case len(c.Binary) > 0:
 		return fmt.Sprintf("%d bytes of %s", len(c.Binary), c.ContentType)
@@ -55,7 +55,7 @@ func commandPayload(c *api.Command) string {
 	return output.Excerpt([]byte(oneLine(c.Payload) + c.Text))
 }
 
-func commandOutcome(c *api.Command) string {
+func commandOutcome(c *v1.Command) string {
 	switch {
 	case len(c.Result) > 0:
 		return output.Joined(c.ReasonCode, output.Excerpt([]byte(oneLine(c.Result))))
@@ -65,7 +65,7 @@ func commandOutcome(c *api.Command) string {
 	return output.Joined(c.ReasonCode, output.Excerpt([]byte(c.Reason)))
 }
 
-func printCommand(w io.Writer, c *api.Command) error {
+func printCommand(w io.Writer, c *v1.Command) error {
 	fmt.Fprintf(w, "%s  %s  %s\n", c.ID, c.Device, c.Status)
 	sent, ended := optionalTime(c.Sent), ""
 	if c.Attempts > 1 {
@@ -91,9 +91,9 @@ func printCommand(w io.Writer, c *api.Command) error {
 // fleetShown is for how many devices the commands are listed below their counts.
 const fleetShown = 20
 
-func printFleetCommand(ctx context.Context, cl *client.Client, f *api.FleetCommand) error {
+func printFleetCommand(ctx context.Context, cl *client.Client, f *v1.FleetCommand) error {
 	if f.Devices == 1 {
-		return listing.UpTo(1, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *api.Command) error {
+		return listing.UpTo(1, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *v1.Command) error {
 			whole, err := cl.Command(ctx, c.Device, c.ID, 0)
 			if err != nil {
 				return err
@@ -111,7 +111,7 @@ func printFleetCommand(ctx context.Context, cl *client.Client, f *api.FleetComma
 	if f.Devices > fleetShown {
 		return nil
 	}
-	return listing.PrintTable(output.NewTable(output.Stdout, "DEVICE", "STATUS", "OUTCOME"), false, 0, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *api.Command) []string {
+	return listing.PrintTable(output.NewTable(output.Stdout, "DEVICE", "STATUS", "OUTCOME"), false, 0, cl.Commands(ctx, client.CommandsQuery{ID: f.ID}), func(c *v1.Command) []string {
 		return []string{c.Device, c.Status, output.Printable(commandOutcome(c))}
 	})
 }

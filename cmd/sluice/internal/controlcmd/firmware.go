@@ -14,13 +14,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/firmware/manifest"
 )
 
 // FirmwareCmd is the command "sluice firmware".
@@ -48,8 +49,8 @@ type firmwareFile struct {
 }
 
 // open returns the file at its beginning, and what a signature says of it.
-func (c *firmwareFile) open() (*os.File, firmware.Manifest, error) {
-	m := firmware.Manifest{Model: c.Model, Version: c.Version}
+func (c *firmwareFile) open() (*os.File, manifest.Manifest, error) {
+	m := manifest.Manifest{Model: c.Model, Version: c.Version}
 	f, err := os.Open(c.File)
 	if err != nil {
 		return nil, m, err
@@ -65,7 +66,7 @@ func (c *firmwareFile) open() (*os.File, firmware.Manifest, error) {
 	return f, m, nil
 }
 
-func signFirmware(m firmware.Manifest, keyFile string) ([]byte, error) {
+func signFirmware(m manifest.Manifest, keyFile string) ([]byte, error) {
 	text, err := flagvalue.ReadAll(keyFile)
 	if err != nil {
 		return nil, err
@@ -114,7 +115,7 @@ func (c *firmwareUploadCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer f.Close()
-	a := firmware.Artefact{Manifest: m, File: cmp.Or(c.Name, filepath.Base(c.File)), Stream: c.Stream}
+	a := manifest.Artefact{Manifest: m, File: cmp.Or(c.Name, filepath.Base(c.File)), Stream: c.Stream}
 	if c.SignWith != "" {
 		a.Signature, err = signFirmware(m, c.SignWith)
 	} else if a.Signature, err = base64.StdEncoding.DecodeString(c.Signature); err != nil {
@@ -139,16 +140,16 @@ func (c *firmwareUploadCmd) Run(ctx context.Context) error {
 	})
 }
 
-func firmwarePlace(a *api.FirmwareArtefact) string {
+func firmwarePlace(a *v1.FirmwareArtefact) string {
 	if a.Bucket {
 		return "bucket"
 	}
 	return cmp.Or(strings.Join(a.Nodes, ","), "NOWHERE")
 }
 
-func firmwareSigner(a *api.FirmwareArtefact) string { return cmp.Or(a.Key, "NOT TRUSTED") }
+func firmwareSigner(a *v1.FirmwareArtefact) string { return cmp.Or(a.Key, "NOT TRUSTED") }
 
-func showFirmware(a *api.FirmwareArtefact, asJSON bool) error {
+func showFirmware(a *v1.FirmwareArtefact, asJSON bool) error {
 	if asJSON {
 		return output.JSON(output.Stdout, a)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/firmware/cohort"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/firmware/rollout"
+	"github.com/sluice-iot/sluice/firmware/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
@@ -67,7 +67,7 @@ func (c *rolloutStartCmd) Run(ctx context.Context) error {
 		return errors.New("--watch, --silence and --timeout must be whole seconds")
 	}
 	return c.With(func(cl *client.Client) error {
-		r, err := cl.StartRollout(ctx, rollout.Request{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}, Beside: c.Beside, Plan: rollout.Plan{
+		r, err := cl.StartRollout(ctx, rolloutspec.Request{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}, Beside: c.Beside, Plan: rolloutspec.Plan{
 			ID: c.ID, Model: c.Model, Version: c.Version, Stages: c.Stages, Manual: c.Manual, PerMinute: c.Rate,
 			WatchSeconds: int64(c.Watch.Seconds()), SilenceSeconds: int64(c.Silence.Seconds()), TimeoutSeconds: int64(c.Timeout.Seconds()),
 			TolerancePercent: c.Tolerance, FailuresPercent: c.Failures, Ignore: c.Ignore, Attribute: c.Attribute, Fallback: c.Fallback, NoBack: c.NoRollback,
@@ -82,8 +82,8 @@ func (c *rolloutStartCmd) Run(ctx context.Context) error {
 // rolloutPatience is how long a rollout is followed while the node does not answer for it.
 const rolloutPatience = time.Minute
 
-func (o *rolloutOutput) show(ctx context.Context, cl *client.Client, r *rollout.Rollout) error {
-	going := []string{rollout.Running, rollout.Paused, rollout.Halting, rollout.RollingBack}
+func (o *rolloutOutput) show(ctx context.Context, cl *client.Client, r *rolloutspec.Rollout) error {
+	going := []string{rolloutspec.Running, rolloutspec.Paused, rolloutspec.Halting, rolloutspec.RollingBack}
 	for said, heard := "", time.Now(); o.Wait && slices.Contains(going, r.State); {
 		if line := fmt.Sprintf("%s, stage %s: %d of %d devices updated", r.State, rolloutStage(r), r.Running, r.Devices); line != said && !o.JSON {
 			fmt.Fprintln(output.Stdout, time.Now().Format(time.TimeOnly), line)
@@ -104,17 +104,17 @@ func (o *rolloutOutput) show(ctx context.Context, cl *client.Client, r *rollout.
 	} else {
 		err = printRollout(r)
 	}
-	if err == nil && o.Wait && r.State != rollout.Completed {
+	if err == nil && o.Wait && r.State != rolloutspec.Completed {
 		return fmt.Errorf("rollout %s is %s: %s", r.ID, strings.ReplaceAll(r.State, "_", " "), r.Reason)
 	}
 	return err
 }
 
-func rolloutStage(r *rollout.Rollout) string {
+func rolloutStage(r *rolloutspec.Rollout) string {
 	return fmt.Sprintf("%d of %d (%s)", r.Stage+1, len(r.Stages), r.Stages[r.Stage])
 }
 
-func printRollout(r *rollout.Rollout) error {
+func printRollout(r *rolloutspec.Rollout) error {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(output.Stdout, "%-9s %s\n", name, output.Printable(fmt.Sprintf(format, args...)))
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 // JobCmd is the command "sluice job".
@@ -71,7 +72,7 @@ func (c *jobListCmd) Run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return printExecutions("JOB", c.JSON, func(yield func(api.JobExecution, error) bool) {
+			return printExecutions("JOB", c.JSON, func(yield func(v1.JobExecution, error) bool) {
 				for i := range list {
 					if !yield(list[i], nil) {
 						return
@@ -99,7 +100,7 @@ func (c *jobListCmd) Run(ctx context.Context) error {
 	})
 }
 
-func endedShare(p *jobs.Progress) string {
+func endedShare(p *jobspec.Progress) string {
 	return strconv.Itoa(100*(p.Total()-p.Open())/max(1, p.Total())) + " %"
 }
 
@@ -128,14 +129,14 @@ type jobWaitFlags struct {
 const jobPoll = 500 * time.Millisecond
 
 // report prints a job, after waiting for it if that is asked for.
-func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobs.Job) error {
+func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobspec.Job) error {
 	over := func() bool { return !j.EndedAt.IsZero() || j.StageOver && j.Progress.Waiting > 0 }
 	meter := progress.StartLong("waiting for the job", nil)
 	defer meter.Stop()
 	for end := time.Now().Add(c.Wait); !over() && time.Now().Before(end) && ctx.Err() == nil; {
 		retry.Wait(ctx, min(jobPoll, time.Until(end)))
 		next, err := cl.Job(ctx, j.ID)
-		if errors.Is(err, api.ErrUnavailable) || ctx.Err() != nil {
+		if errors.Is(err, v1.ErrUnavailable) || ctx.Err() != nil {
 			continue // a fail-over, which the job survives
 		} else if err != nil {
 			return err
@@ -167,7 +168,7 @@ func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobs.Jo
 }
 
 // countsText names the statuses that some device has.
-func countsText(p *jobs.Progress) string {
+func countsText(p *jobspec.Progress) string {
 	var parts []string
 	for s := executions.Waiting; s <= executions.Removed; s++ {
 		if n := *p.Of(s); n > 0 {
@@ -177,7 +178,7 @@ func countsText(p *jobs.Progress) string {
 	return cmp.Or(strings.Join(parts, ", "), "no devices")
 }
 
-func printJob(w io.Writer, j *jobs.Job) error {
+func printJob(w io.Writer, j *jobspec.Job) error {
 	b, p := &strings.Builder{}, &j.Progress
 	line := func(name, text string) {
 		if text != "" {
@@ -206,7 +207,7 @@ func printJob(w io.Writer, j *jobs.Job) error {
 	return err
 }
 
-func targetsText(j *jobs.Job) string {
+func targetsText(j *jobspec.Job) string {
 	text := j.Targets.String()
 	if j.After != nil {
 		text = "devices of job " + j.After.Job
@@ -233,7 +234,7 @@ func (c *jobExecutionsCmd) Run(ctx context.Context) error {
 }
 
 // printExecutions has the JOB or the DEVICE in its first column.
-func printExecutions(first string, asJSON bool, all func(func(api.JobExecution, error) bool)) error {
+func printExecutions(first string, asJSON bool, all func(func(v1.JobExecution, error) bool)) error {
 	t := output.NewTable(output.Stdout, first, "STATUS", ">ATTEMPT", "UPDATED", "NOTE")
 	for e, err := range all {
 		if err == nil && asJSON {
@@ -252,7 +253,7 @@ func printExecutions(first string, asJSON bool, all func(func(api.JobExecution, 
 	return t.Flush()
 }
 
-func executionNote(e *api.JobExecution) string {
+func executionNote(e *v1.JobExecution) string {
 	var parts []string
 	if e.Behind != "" {
 		parts = append(parts, "waiting for job "+e.Behind)

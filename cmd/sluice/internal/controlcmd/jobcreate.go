@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 type jobCreateCmd struct {
@@ -78,7 +79,7 @@ func (c *jobCreateCmd) Run(ctx context.Context) error {
 }
 
 // read begins a job with its file and its document.
-func (c *jobCreateCmd) read() (spec jobs.Spec, err error) {
+func (c *jobCreateCmd) read() (spec jobspec.Spec, err error) {
 	if text := strings.TrimSpace(c.Document); strings.HasPrefix(text, "{") {
 		spec.Document = []byte(text)
 	} else if text != "" {
@@ -101,12 +102,12 @@ func (c *jobCreateCmd) read() (spec jobs.Spec, err error) {
 	return spec, err
 }
 
-func (c *jobCreateCmd) targets(spec *jobs.Spec) error {
+func (c *jobCreateCmd) targets(spec *jobspec.Spec) error {
 	t := &spec.Targets
 	t.IDs, t.Groups, t.Where = append(t.IDs, c.Device...), append(t.Groups, c.Group...), cmp.Or(c.Where, t.Where)
 	spec.Continuous = spec.Continuous || c.Continuous
 	if c.FailedOf != "" {
-		spec.After = &jobs.After{Job: c.FailedOf, Failed: true}
+		spec.After = &jobspec.After{Job: c.FailedOf, Failed: true}
 	}
 	if c.DevicesFrom == "" {
 		return nil
@@ -116,10 +117,10 @@ func (c *jobCreateCmd) targets(spec *jobs.Spec) error {
 	return err
 }
 
-func (c *jobCreateCmd) pace(spec *jobs.Spec) (err error) {
+func (c *jobCreateCmd) pace(spec *jobspec.Spec) (err error) {
 	spec.Rate.PerMinute = cmp.Or(c.Rate, spec.Rate.PerMinute)
 	for _, text := range c.Stage {
-		var stage jobs.Stage
+		var stage jobspec.Stage
 		if percent, ok := strings.CutSuffix(text, "%"); ok {
 			stage.Percent, err = strconv.ParseFloat(percent, 64)
 		} else {
@@ -136,7 +137,7 @@ func (c *jobCreateCmd) pace(spec *jobs.Spec) (err error) {
 // awsWord is a word of a flag as AWS writes it.
 func awsWord(s string) string { return strings.ToUpper(strings.ReplaceAll(s, "-", "_")) }
 
-func (c *jobCreateCmd) schedule(s *jobs.Schedule, now time.Time) error {
+func (c *jobCreateCmd) schedule(s *jobspec.Schedule, now time.Time) error {
 	s.TimeZone, s.AtEnd = cmp.Or(c.TimeZone, s.TimeZone), cmp.Or(awsWord(c.AtEnd), s.AtEnd)
 	zone, err := time.LoadLocation(s.TimeZone)
 	if err != nil {
@@ -155,14 +156,14 @@ func (c *jobCreateCmd) schedule(s *jobs.Schedule, now time.Time) error {
 		if at < 0 || err != nil || length%time.Minute != 0 {
 			return fmt.Errorf("invalid --window %q: add a slash and a duration in whole minutes, as in '0 3 * * MON-FRI/2h'", text)
 		}
-		s.Windows = append(s.Windows, jobs.Window{Start: text[:at], Minutes: int(length / time.Minute)})
+		s.Windows = append(s.Windows, jobspec.Window{Start: text[:at], Minutes: int(length / time.Minute)})
 	}
 	return nil
 }
 
-func (c *jobCreateCmd) failures(spec *jobs.Spec) error {
+func (c *jobCreateCmd) failures(spec *jobspec.Spec) error {
 	if c.Retries != 0 {
-		spec.Retries = jobs.Retries{All: c.Retries}
+		spec.Retries = jobspec.Retries{All: c.Retries}
 	}
 	switch d, err := duration.Parse(c.Timeout); {
 	case c.Timeout == "never":
@@ -183,11 +184,11 @@ func (c *jobCreateCmd) failures(spec *jobs.Spec) error {
 		if errPercent != nil || errExecuted != nil {
 			return fmt.Errorf("invalid --abort %q: use a percentage and a minimum number of finished executions, as in 10%%/100 or failed:10%%/100", text)
 		}
-		spec.Abort = append(spec.Abort, jobs.Abort{Failure: awsWord(kind), Percent: p, Executed: n})
+		spec.Abort = append(spec.Abort, jobspec.Abort{Failure: awsWord(kind), Percent: p, Executed: n})
 	}
 	if c.Confirm != "" {
 		attribute, value, _ := strings.Cut(c.Confirm, "=")
-		spec.Confirm = &jobs.Confirm{Attribute: strings.TrimPrefix(attribute, "attributes."), Value: value}
+		spec.Confirm = &jobspec.Confirm{Attribute: strings.TrimPrefix(attribute, "attributes."), Value: value}
 	}
 	return nil
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/jobs"
+	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 type clientsPruneCmd struct {
@@ -83,7 +83,7 @@ without its job.
 var jobStatuses = []string{jobs.Scheduled, jobs.InProgress, jobs.Paused, jobs.Completed, jobs.Canceled, jobs.Deleting}
 
 // filter returns the selection of the flags.
-func (c *jobPruneCmd) filter() (func(*jobs.Job) bool, error) {
+func (c *jobPruneCmd) filter() (func(*jobspec.Job) bool, error) {
 	if c.Prefix+c.OlderThan == "" && len(c.Status) == 0 {
 		return nil, errors.New("select jobs with --prefix, --status or --older-than")
 	}
@@ -101,7 +101,7 @@ func (c *jobPruneCmd) filter() (func(*jobs.Job) bool, error) {
 			return nil, fmt.Errorf("invalid --older-than %q: use a duration such as 12h or 30d", c.OlderThan)
 		}
 	}
-	return func(j *jobs.Job) bool {
+	return func(j *jobspec.Job) bool {
 		return strings.HasPrefix(j.ID, c.Prefix) && (statuses == nil || slices.Contains(statuses, j.Status)) &&
 			(age == 0 || time.Since(j.CreatedAt) >= age)
 	}, nil
@@ -114,7 +114,7 @@ func (c *jobPruneCmd) Run(ctx context.Context) error {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
-		var selected []jobs.Job
+		var selected []jobspec.Job
 		spared := 0
 		for j, err := range cl.Jobs(ctx) {
 			switch {
@@ -139,7 +139,7 @@ func (c *jobPruneCmd) Run(ctx context.Context) error {
 		}
 		for i := range selected {
 			id := selected[i].ID
-			if err := cl.DeleteJob(ctx, id, c.Force); err != nil && !errors.Is(err, api.ErrNotFound) {
+			if err := cl.DeleteJob(ctx, id, c.Force); err != nil && !errors.Is(err, v1.ErrNotFound) {
 				return fmt.Errorf("delete job %s: %w", id, err)
 			}
 			fmt.Fprintln(output.Stdout, id, "deleted")
@@ -148,7 +148,7 @@ func (c *jobPruneCmd) Run(ctx context.Context) error {
 	})
 }
 
-func previewJobs(selected []jobs.Job) error {
+func previewJobs(selected []jobspec.Job) error {
 	t := output.NewTable(output.Stdout, "JOB", "STATUS", "CREATED", ">DEVICES", ">NOT ENDED")
 	executions := 0
 	for i := range selected {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -36,18 +36,18 @@ func (c *retainedListCmd) Run(ctx context.Context) error {
 	})
 }
 
-var retainedColumns = []listing.Column[api.RetainedMessage]{
-	{Name: "topic", Title: "TOPIC", Cell: func(m *api.RetainedMessage) string { return m.Topic }},
-	{Name: "qos", Title: ">QOS", Cell: func(m *api.RetainedMessage) string { return strconv.Itoa(m.QoS) }},
-	{Name: "bytes", Title: ">BYTES", Cell: func(m *api.RetainedMessage) string { return strconv.Itoa(m.Bytes) }},
-	{Name: "expires", Title: "", Cell: func(m *api.RetainedMessage) string { return optionalTime(m.Expires) }},
-	{Name: "from", Title: "FROM", Cell: func(m *api.RetainedMessage) string { return m.From }},
-	{Name: "payload_encoding", Title: "", Cell: func(m *api.RetainedMessage) string { return m.Encoding }},
-	{Name: "payload", Title: "", Cell: func(m *api.RetainedMessage) string { return m.Payload }},
+var retainedColumns = []listing.Column[v1.RetainedMessage]{
+	{Name: "topic", Title: "TOPIC", Cell: func(m *v1.RetainedMessage) string { return m.Topic }},
+	{Name: "qos", Title: ">QOS", Cell: func(m *v1.RetainedMessage) string { return strconv.Itoa(m.QoS) }},
+	{Name: "bytes", Title: ">BYTES", Cell: func(m *v1.RetainedMessage) string { return strconv.Itoa(m.Bytes) }},
+	{Name: "expires", Title: "", Cell: func(m *v1.RetainedMessage) string { return optionalTime(m.Expires) }},
+	{Name: "from", Title: "FROM", Cell: func(m *v1.RetainedMessage) string { return m.From }},
+	{Name: "payload_encoding", Title: "", Cell: func(m *v1.RetainedMessage) string { return m.Encoding }},
+	{Name: "payload", Title: "", Cell: func(m *v1.RetainedMessage) string { return m.Payload }},
 	{Name: "", Title: "PAYLOAD", Cell: payloadExcerpt},
 }
 
-func payloadExcerpt(m *api.RetainedMessage) string {
+func payloadExcerpt(m *v1.RetainedMessage) string {
 	if m.Encoding != "" {
 		return fmt.Sprintf("%d bytes of binary data", m.Bytes)
 	}

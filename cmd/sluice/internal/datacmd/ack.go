@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
@@ -22,7 +22,7 @@ type ackCmd struct {
 func (c *ackCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		for _, id := range c.ID {
-			if err := c.apply(ctx, cl, id); errors.Is(err, api.ErrNotFound) {
+			if err := c.apply(ctx, cl, id); errors.Is(err, v1.ErrNotFound) {
 				return fmt.Errorf("anomaly %q not found: sluice anomalies --open lists the ids", id)
 			} else if err != nil {
 				return err

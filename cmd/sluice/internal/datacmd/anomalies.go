@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
@@ -81,12 +81,12 @@ func (c *anomaliesListCmd) follow(ctx context.Context, cl *client.Client) error 
 
 // eventLine is an event in JSON.
 type eventLine struct {
-	Event   api.EventKind `json:"event"`
-	Anomaly *api.Anomaly  `json:"anomaly,omitempty"`
+	Event   v1.EventKind `json:"event"`
+	Anomaly *v1.Anomaly  `json:"anomaly,omitempty"`
 }
 
 func (c *anomaliesListCmd) event(w io.Writer, e *client.Event) error {
-	gap := e.Kind == api.EventGap
+	gap := e.Kind == v1.EventGap
 	if !gap && c.Source != "" && c.Source != cmp.Or(e.Anomaly.Source, telemetry.OwnSource) {
 		return nil
 	}

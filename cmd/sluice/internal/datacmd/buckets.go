@@ -7,30 +7,29 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-func (c *QueryCmd) bucketColumns(aggs []string) []listing.Column[api.Bucket] {
-	begin := func(b *api.Bucket) string { return b.Time.String() }
+func (c *QueryCmd) bucketColumns(aggs []string) []listing.Column[v1.Bucket] {
+	begin := func(b *v1.Bucket) string { return b.Time.String() }
 	local := begin
 	if c.TZ != "" {
-		local = func(b *api.Bucket) string { return b.Time.Time().In(c.zone).Format(time.RFC3339) }
+		local = func(b *v1.Bucket) string { return b.Time.Time().In(c.zone).Format(time.RFC3339) }
 	}
-	out := []listing.Column[api.Bucket]{{Name: "time", Title: "", Cell: begin}, {Name: "", Title: "TIME", Cell: local}, {Name: "sensor", Title: "SENSOR", Cell: func(b *api.Bucket) string { return b.Sensor }}}
+	out := []listing.Column[v1.Bucket]{{Name: "time", Title: "", Cell: begin}, {Name: "", Title: "TIME", Cell: local}, {Name: "sensor", Title: "SENSOR", Cell: func(b *v1.Bucket) string { return b.Sensor }}}
 	for _, a := range aggs {
-		cell := func(format func(float64) string, missing string) func(*api.Bucket) string {
-			return func(b *api.Bucket) string {
+		cell := func(format func(float64) string, missing string) func(*v1.Bucket) string {
+			return func(b *v1.Bucket) string {
 				if f, ok := b.Figure(a); ok {
 					return format(figure(a, f))
 				}
 				return missing
 			}
 		}
-		out = append(out, listing.Column[api.Bucket]{Name: ">" + a, Cell: cell(func(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }, "")},
-			listing.Column[api.Bucket]{Title: ">" + strings.ToUpper(a), Cell: cell(output.Number, "-")})
+		out = append(out, listing.Column[v1.Bucket]{Name: ">" + a, Cell: cell(func(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }, "")},
+			listing.Column[v1.Bucket]{Title: ">" + strings.ToUpper(a), Cell: cell(output.Number, "-")})
 	}
 	return out
 }

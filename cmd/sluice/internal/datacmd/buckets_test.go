@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
 func TestBucketsPrintInEveryFormat(t *testing.T) {
-	avg, count := api.Float(21.5), uint64(6)
-	b := api.Bucket{Time: 1_769_180_640_000_000, Sensor: "temperature", Avg: &avg, Count: &count}
+	avg, count := v1.Float(21.5), uint64(6)
+	b := v1.Bucket{Time: 1_769_180_640_000_000, Sensor: "temperature", Avg: &avg, Count: &count}
 	columns := (&QueryCmd{}).bucketColumns([]string{"avg", "count"})
 	for format, want := range map[string]string{
 		"csv":  "time,sensor,avg,count\n2026-01-23T15:04:00.000000Z,temperature,21.5,6\n",

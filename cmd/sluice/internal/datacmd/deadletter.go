@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -32,7 +32,7 @@ type deadletterListCmd struct {
 func (c *deadletterListCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		t := output.NewTable(output.Stdout, "ID", "CREATED", "KIND", "DEVICE", "SQLSTATE", "REASON", "CONTENT")
-		return listing.PrintTable(t, c.JSON, c.Limit, cl.DeadLetters(ctx, client.ListQuery{Device: c.Device}), func(l *api.DeadLetter) []string {
+		return listing.PrintTable(t, c.JSON, c.Limit, cl.DeadLetters(ctx, client.ListQuery{Device: c.Device}), func(l *v1.DeadLetter) []string {
 			return []string{strconv.FormatInt(l.ID, 10), l.Created.String(), l.Kind, l.Device, l.SQLState, obs.OneLine(l.Reason), output.Excerpt(l.Content)}
 		})
 	})
@@ -85,7 +85,7 @@ func (c *deadletterReplayCmd) Run(ctx context.Context) error {
 			switch err := cl.ReplayDeadLetter(ctx, l.ID); {
 			case err == nil:
 				stored++
-			case errors.Is(err, api.ErrConflict):
+			case errors.Is(err, v1.ErrConflict):
 				refused++
 			default:
 				return fmt.Errorf("replay %d: %w", l.ID, err)

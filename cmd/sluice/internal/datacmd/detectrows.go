@@ -8,16 +8,16 @@ import (
 	"strconv"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )
 
 // rowLine is a row in JSON. Value, expected, low and high are of the sensor
 // with the largest share; where an alert opens or changes, they are those of the statistic that detail names.
 type rowLine struct {
-	Line   int64     `json:"line"`
-	Time   *api.Time `json:"time"`
-	Device string    `json:"device,omitempty"` // where the file holds several
+	Line   int64    `json:"line"`
+	Time   *v1.Time `json:"time"`
+	Device string   `json:"device,omitempty"` // where the file holds several
 	// Severity is 0 to 100 where the row is news, at most 45 where it goes on; 50 is one false alarm
 	// per device and month.
 	Severity    float64  `json:"severity"`
@@ -76,7 +76,7 @@ func (f *detection) rowLine(r *detectRow) *rowLine {
 	if r.lost {
 		return l
 	}
-	at := api.Time(r.time)
+	at := v1.Time(r.time)
 	l.Time = &at
 	if len(f.devices) > 1 {
 		l.Device = f.devices[r.device]
@@ -130,7 +130,7 @@ func (f *detection) scores(out *bufio.Writer) func(*detectRow) error {
 	return func(r *detectRow) error {
 		for k, x := range r.values {
 			if x == x && err == nil {
-				err = w.Write([]string{api.Time(r.time).String(), spreadsheet.Protect(f.devices[r.device]), spreadsheet.Protect(f.sensors[k]),
+				err = w.Write([]string{v1.Time(r.time).String(), spreadsheet.Protect(f.devices[r.device]), spreadsheet.Protect(f.sensors[k]),
 					strconv.FormatFloat(x, 'g', -1, 64), strconv.FormatFloat(float64(r.verdicts[k].Score), 'g', 6, 32)})
 			}
 		}

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
@@ -39,10 +38,10 @@ func (c *healthRuleListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		if c.JSON {
-			return output.JSON(output.Stdout, api.HealthRuleList{Rules: rules})
+			return output.JSON(output.Stdout, v1.HealthRuleList{Rules: rules})
 		}
 		columns := []string{"RULE", ">SEVERITY", "CLEARS AFTER", ">RAISED", "WHERE"}
-		if slices.ContainsFunc(rules, func(r api.HealthRule) bool { return r.Kind == v1.RuleKindReadings }) {
+		if slices.ContainsFunc(rules, func(r v1.HealthRule) bool { return r.Kind == v1.RuleKindReadings }) {
 			columns = append(columns, "FOR", ">PENDING", "OPTIONS")
 		}
 		t := output.NewTable(output.Stdout, columns...)
@@ -50,7 +49,7 @@ func (c *healthRuleListCmd) Run(ctx context.Context) error {
 			options := r.Definition()
 			options.For, options.ClearAfter = "", "" // they have columns
 			cells := []string{
-				r.Name, view.Brief(api.Float(r.Severity)), r.ClearAfter, strconv.Itoa(r.Raised), output.Printable(r.Where),
+				r.Name, view.Brief(v1.Float(r.Severity)), r.ClearAfter, strconv.Itoa(r.Raised), output.Printable(r.Where),
 				cmp.Or(r.For, "-"), strconv.Itoa(r.Pending), output.Printable(ruleOptions(&options)),
 			}
 			t.Row(cells[:len(columns)]...)
@@ -60,7 +59,7 @@ func (c *healthRuleListCmd) Run(ctx context.Context) error {
 	})
 }
 
-func warnAboutRule(r *api.HealthRule) {
+func warnAboutRule(r *v1.HealthRule) {
 	if r.Full && r.Kind == v1.RuleKindReadings {
 		warn(r.Name + ": a shard has reached its anomaly limit, so matching devices stay pending until other anomalies close")
 	} else if r.Full {
@@ -91,8 +90,8 @@ type ruleFlags struct {
 	Severity   float64  `default:"60" help:"Severity of the rule's anomalies, 1 to 100."`
 }
 
-func (f *ruleFlags) request(where string) api.HealthRuleRequest {
-	return api.HealthRuleRequest{Where: where, Severity: f.Severity, ClearAfter: f.ClearAfter, For: f.For, Within: f.Within, Clear: f.Clear, Devices: string(f.Devices)}
+func (f *ruleFlags) request(where string) v1.HealthRuleRequest {
+	return v1.HealthRuleRequest{Where: where, Severity: f.Severity, ClearAfter: f.ClearAfter, For: f.For, Within: f.Within, Clear: f.Clear, Devices: string(f.Devices)}
 }
 
 // actionFlags define one action of a rule.

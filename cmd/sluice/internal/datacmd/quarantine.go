@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
@@ -41,7 +41,7 @@ type quarantineListCmd struct {
 func (c *quarantineListCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		t := output.NewTable(output.Stdout, "ID", "RECEIVED", "DEVICE", "REASON", "PAYLOAD")
-		return listing.PrintTable(t, c.JSON, c.Limit, cl.Quarantine(ctx, c.query()), func(q *api.Quarantined) []string {
+		return listing.PrintTable(t, c.JSON, c.Limit, cl.Quarantine(ctx, c.query()), func(q *v1.Quarantined) []string {
 			return []string{q.ID, q.Received.String(), q.Device, q.Reason, output.Excerpt(q.Payload)}
 		})
 	})
@@ -98,7 +98,7 @@ func (c *quarantineReplayCmd) replayAll(ctx context.Context, cl *client.Client) 
 }
 
 // replayed is an error when the message stays in quarantine.
-func replayed(w io.Writer, id string, c *api.Counts) error {
+func replayed(w io.Writer, id string, c *v1.Counts) error {
 	if c.Quarantined+c.Refused+c.Unknown > 0 {
 		reason := "outcome unknown"
 		if len(c.Errors) > 0 {

@@ -66,11 +66,11 @@ func (c *QueryCmd) Run(ctx context.Context) error {
 	if c.Limit < 0 {
 		return errors.New("--limit must not be negative: use 0 for all readings")
 	}
-	if c.Limit > 0 && c.Limit < api.ReadingsLimitMax {
+	if c.Limit > 0 && c.Limit < v1.ReadingsLimitMax {
 		q.Page = min(c.Limit+1, listing.PageMax) // one more tells whether there are more
 	}
 	if c.Step != "" && (c.Limit == 0 || c.Limit >= listing.PageMax) {
-		q.Page = api.ReadingsLimitMax // each page may repeat the work for a whole group
+		q.Page = v1.ReadingsLimitMax // each page may repeat the work for a whole group
 	}
 	more := false
 	err = listing.BufferedAs(c.Selected(), func(w io.Writer) error {
@@ -157,7 +157,7 @@ func (c *QueryCmd) withBuckets(q client.ReadingsQuery) (_ client.ReadingsQuery, 
 	if q.Desc {
 		return q, errors.New("--order desc cannot be combined with --step: buckets are always in ascending order")
 	}
-	q.Agg = api.Aggregates()
+	q.Agg = v1.Aggregates()
 	if c.Agg != "" {
 		q.Agg = strings.Split(c.Agg, ",")
 	}
@@ -188,7 +188,7 @@ func (c *QueryCmd) print(ctx context.Context, cl *client.Client, q client.Readin
 	case len(c.By) > 0:
 		return printRows(ctx, c, cl, q, w, "buckets", c.groupColumns(q.Agg), cl.GroupBuckets(ctx, q))
 	case buckets && c.several():
-		columns := listing.OfDevice(func(b *api.DeviceBucket) string { return b.DeviceID }, func(b *api.DeviceBucket) *api.Bucket { return &b.Bucket }, c.bucketColumns(q.Agg))
+		columns := listing.OfDevice(func(b *v1.DeviceBucket) string { return b.DeviceID }, func(b *v1.DeviceBucket) *v1.Bucket { return &b.Bucket }, c.bucketColumns(q.Agg))
 		return printRows(ctx, c, cl, q, w, "buckets", columns, cl.DevicesBuckets(ctx, q))
 	case buckets:
 		return printRows(ctx, c, cl, q, w, "buckets", c.bucketColumns(q.Agg), cl.Buckets(ctx, q))
@@ -240,7 +240,7 @@ func (c *QueryCmd) nothing(ctx context.Context, cl *client.Client, q client.Read
 		return nil
 	}
 	d, err := cl.Device(ctx, c.Device[0])
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		return fmt.Errorf("device %q not found: see sluice device list", c.Device[0])
 	}
 	if err != nil {

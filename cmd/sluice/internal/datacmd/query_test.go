@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clitest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
@@ -26,14 +26,14 @@ func TestDatesAreThoseOfTheTimeZone(t *testing.T) {
 }
 
 func TestReadingsInAllForms(t *testing.T) {
-	at := func(s string) api.Time {
-		v, err := api.ParseTime(s)
+	at := func(s string) v1.Time {
+		v, err := v1.ParseTime(s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return v
 	}
-	readings := []api.Reading{
+	readings := []v1.Reading{
 		{Time: at("2026-01-23T15:24:46.123456Z"), Sensor: "temperature", Value: 21.52, Score: 0.13},
 		{Time: at("2026-01-23T15:24:46.123456Z"), Sensor: "door, left", Value: 1, Quality: telemetry.QualityBool | telemetry.QualityWarmup},
 		{Time: at("2026-01-23T15:24:47Z"), Sensor: "temperature", Value: 1e300, Score: 0.999, Quality: telemetry.QualityReceiptTime | telemetry.QualityFuture},

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
@@ -44,7 +43,7 @@ func (c *TraceCmd) Run(ctx context.Context) error {
 	now := time.Now()
 	from, errFrom := flagvalue.TimeIn("from", c.From, now, time.UTC)
 	to, errTo := flagvalue.TimeIn("to", c.To, now, time.UTC)
-	if err := errors.Join(errFrom, errTo, flagvalue.Within("limit", c.Limit, 1, api.TraceLimitMax)); err != nil {
+	if err := errors.Join(errFrom, errTo, flagvalue.Within("limit", c.Limit, 1, v1.TraceLimitMax)); err != nil {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
@@ -59,7 +58,7 @@ func (c *TraceCmd) Run(ctx context.Context) error {
 		return listing.Buffered(func(w io.Writer) error {
 			if c.JSON {
 				return output.JSON(w, struct {
-					api.Trace
+					v1.Trace
 					Diagnosis *v1.Diagnosis `json:"diagnosis,omitempty"`
 				}{t, diagnosis})
 			}
@@ -70,7 +69,7 @@ func (c *TraceCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printTrace(w io.Writer, t *api.Trace, now time.Time) error {
+func printTrace(w io.Writer, t *v1.Trace, now time.Time) error {
 	var err error
 	if len(t.Messages) == 0 {
 		fmt.Fprintf(w, "No messages from %s (shard %d) in that period; sluice query %[1]s shows stored readings.\n", output.Printable(t.Device), t.Shard)
@@ -87,7 +86,7 @@ func printTrace(w io.Writer, t *api.Trace, now time.Time) error {
 	fmt.Fprintln(w)
 	for _, horizon := range []struct {
 		what  string
-		since *api.Time
+		since *v1.Time
 	}{{"Messages", t.Since}, {"Refusals", t.RefusalsSince}} {
 		if s := horizon.since; s != nil {
 			fmt.Fprintf(w, "%s are available from %s (%v ago).\n", horizon.what, s.Time().UTC().Format(time.RFC3339), max(now.Sub(s.Time()), 0).Round(time.Second))
@@ -97,7 +96,7 @@ func printTrace(w io.Writer, t *api.Trace, now time.Time) error {
 	return err
 }
 
-func printWays(w io.Writer, messages []api.TracedMessage) error {
+func printWays(w io.Writer, messages []v1.TracedMessage) error {
 	t := output.NewTable(w, "RECEIVED", "NODE", "VIA", ">SHARD", "LEADER", ">INDEX", ">GATHER", ">COMMIT", ">SCORE", ">FLUSH", ">ANOMALY", "OUTCOME")
 	for i := range messages {
 		m := &messages[i]
@@ -121,7 +120,7 @@ func printWays(w io.Writer, messages []api.TracedMessage) error {
 }
 
 // stepTime writes milliseconds with three digits or so.
-func stepTime(ms *api.Float) string {
+func stepTime(ms *v1.Float) string {
 	switch {
 	case ms == nil:
 		return "-"
@@ -133,7 +132,7 @@ func stepTime(ms *api.Float) string {
 	return fmt.Sprintf("%.2f ms", *ms)
 }
 
-func printRefusals(w io.Writer, refusals []api.TracedRefusal) error {
+func printRefusals(w io.Writer, refusals []v1.TracedRefusal) error {
 	t := output.NewTable(w, "LAST REFUSED", "NODE", "WHAT", ">TIMES", "CLIENT", "TOPIC OR ADDRESS", "WHY")
 	for i := range refusals {
 		r := &refusals[i]

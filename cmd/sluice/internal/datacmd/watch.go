@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
@@ -82,7 +81,7 @@ type normalCmd struct {
 func (c *normalCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		err := cl.Normal(ctx, c.ID)
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			return fmt.Errorf("anomaly %q not found: sluice anomalies --json lists the ids (such as 7-4711-0); only the latest 10,000 per shard accept feedback", c.ID)
 		}
 		if err == nil && telemetry.SourceOf(c.ID) != "" {
@@ -147,7 +146,7 @@ func (c *endAfterCmd) Run(ctx context.Context) error {
 }
 
 // tellBehind says, beside the output, that not all shards follow yet.
-func tellBehind(s *api.WatchSettings) {
+func tellBehind(s *v1.WatchSettings) {
 	if n := len(s.Behind); n > 0 {
 		fmt.Fprintf(output.Stderr, "saved, but not yet applied on %d shards; they will catch up automatically: %s\n", n, s.Behind[0].Reason)
 	}
@@ -176,7 +175,7 @@ func (c *rangeCmd) Run(ctx context.Context) error {
 		var err error
 		switch {
 		case set:
-			err = cl.SetRange(ctx, api.SensorRange{Sensor: c.Sensor, Min: api.Float(*c.Min), Max: api.Float(*c.Max)})
+			err = cl.SetRange(ctx, v1.SensorRange{Sensor: c.Sensor, Min: v1.Float(*c.Min), Max: v1.Float(*c.Max)})
 		case c.Clear:
 			err = cl.ClearRange(ctx, c.Sensor)
 		}

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
@@ -77,7 +77,7 @@ func (c *attributesSetCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		for attempt := 1; ; attempt++ {
 			attributes, etag, err := c.once(ctx, cl, change)
-			if errors.Is(err, api.ErrPrecondition) && c.IfMatch == "" && attempt < setAttemptsMax {
+			if errors.Is(err, v1.ErrPrecondition) && c.IfMatch == "" && attempt < setAttemptsMax {
 				continue
 			}
 			if err != nil {
@@ -108,7 +108,7 @@ func (c *attributesSetCmd) change() (map[string]string, error) {
 func (c *attributesSetCmd) once(ctx context.Context, cl *client.Client, change map[string]string) (map[string]string, string, error) {
 	attributes, etag, err := cl.Attributes(ctx, c.ID)
 	when := client.Precondition{IfMatch: etag}
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, v1.ErrNotFound) {
 		when, err = client.Precondition{IfNoneMatch: "*"}, nil
 	}
 	if err != nil {

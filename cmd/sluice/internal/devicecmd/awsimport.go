@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/awsiot/inventory"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -98,7 +98,7 @@ type awsImport struct {
 
 	mode     inventory.Mode    // of the policies
 	stored   map[string]string // the cluster's policies before the import
-	accounts map[string]*api.DeviceCredentials
+	accounts map[string]*v1.DeviceCredentials
 	repeated bool // the cluster has had an import before
 
 	notes      sync.Mutex // guards plan.Notes
@@ -149,13 +149,13 @@ func (im *awsImport) run(ctx context.Context, cl *client.Client, inv *inventory.
 const awsNote = "AWS IoT Core"
 
 func (im *awsImport) readAccounts(ctx context.Context, cl *client.Client) error {
-	im.accounts = map[string]*api.DeviceCredentials{}
+	im.accounts = map[string]*v1.DeviceCredentials{}
 	for d, err := range cl.AllCredentials(ctx, time.Time{}) {
 		if err != nil {
 			return fmt.Errorf("read the credentials of the cluster: %w", err)
 		}
 		im.accounts[d.Device] = &d
-		im.repeated = im.repeated || slices.ContainsFunc(d.Credentials, func(c api.Credential) bool { return c.Note == awsNote })
+		im.repeated = im.repeated || slices.ContainsFunc(d.Credentials, func(c v1.Credential) bool { return c.Note == awsNote })
 	}
 	for name := range im.plan.Policies {
 		im.repeated = im.repeated || im.stored[name] != ""
@@ -164,17 +164,17 @@ func (im *awsImport) readAccounts(ctx context.Context, cl *client.Client) error 
 }
 
 // asImported reports whether a credential is a certificate of an import that the device has not replaced.
-func asImported(c api.Credential) bool { return c.Note == awsNote && c.Expires == nil }
+func asImported(c v1.Credential) bool { return c.Note == awsNote && c.Expires == nil }
 
 // superseded reports whether a device has only credentials of this cluster: it has renewed its certificate, or was deleted
 // and registered again. Its account may have forgotten the old certificate, which must not come back.
-func (im *awsImport) superseded(known *api.DeviceCredentials) bool {
+func (im *awsImport) superseded(known *v1.DeviceCredentials) bool {
 	return im.repeated && !im.overwrite && known != nil && len(known.Credentials) > 0 && !slices.ContainsFunc(known.Credentials, asImported)
 }
 
 // noteUnlisted reports valid certificates of an earlier import that the lists no longer have for the device. The lists may be
 // partial, so they are not revoked.
-func (im *awsImport) noteUnlisted(d *inventory.Device, known *api.DeviceCredentials) {
+func (im *awsImport) noteUnlisted(d *inventory.Device, known *v1.DeviceCredentials) {
 	if known == nil {
 		return
 	}
@@ -199,13 +199,13 @@ func (im *awsImport) noteUnlistedThings() {
 }
 
 // compare finds the credentials that the cluster has not got, and takes away those that may not log in any more.
-func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []api.Registration, err error) {
+func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []v1.Registration, err error) {
 	im.noteUnlistedThings()
 	for i := range im.plan.Devices {
 		d := &im.plan.Devices[i]
 		known := im.accounts[d.Name]
 		im.noteUnlisted(d, known)
-		find := func(id string) *api.Credential {
+		find := func(id string) *v1.Credential {
 			if known != nil {
 				for i := range known.Credentials {
 					if known.Credentials[i].Name == id {
@@ -230,7 +230,7 @@ func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []
 			case c == nil && im.superseded(known):
 				im.note("certificates of devices with other credentials in this cluster, skipped without --overwrite", id+" of "+d.Name)
 			case c == nil:
-				missing = append(missing, api.Registration{Device: d.Name, Fingerprint: id, Note: awsNote})
+				missing = append(missing, v1.Registration{Device: d.Name, Fingerprint: id, Note: awsNote})
 			case c.Revoked:
 				im.note("certificates revoked in this cluster, not reinstated", id+" of "+d.Name)
 			default:
@@ -241,17 +241,17 @@ func (im *awsImport) compare(ctx context.Context, cl *client.Client) (missing []
 	return missing, nil
 }
 
-func (im *awsImport) register(ctx context.Context, cl *client.Client, list []api.Registration) error {
+func (im *awsImport) register(ctx context.Context, cl *client.Client, list []v1.Registration) error {
 	size := int64(len(list))
 	for len(list) > 0 {
-		batch := list[:min(len(list), api.RegistrationsMax)]
+		batch := list[:min(len(list), v1.RegistrationsMax)]
 		list = list[len(batch):]
 		for try := 1; len(batch) > 0; try++ {
 			out, err := cl.Register(ctx, batch)
 			if err != nil {
 				return err
 			}
-			var again []api.Registration
+			var again []v1.Registration
 			for i := range out {
 				switch x := &out[i]; {
 				case x.Error == "":
@@ -311,7 +311,7 @@ func (im *awsImport) merge(ctx context.Context, cl *client.Client, d *inventory.
 	for range setAttemptsMax {
 		have, etag, err := cl.Attributes(ctx, d.Name)
 		when := client.Precondition{IfMatch: etag}
-		if errors.Is(err, api.ErrNotFound) {
+		if errors.Is(err, v1.ErrNotFound) {
 			when, err = client.Precondition{IfNoneMatch: "*"}, nil
 		}
 		if err != nil {
@@ -324,7 +324,7 @@ func (im *awsImport) merge(ctx context.Context, cl *client.Client, d *inventory.
 		if maps.Equal(all, have) {
 			return false, nil
 		}
-		if _, _, err = cl.PutAttributes(ctx, d.Name, all, when); !errors.Is(err, api.ErrPrecondition) {
+		if _, _, err = cl.PutAttributes(ctx, d.Name, all, when); !errors.Is(err, v1.ErrPrecondition) {
 			return err == nil, err
 		}
 	}

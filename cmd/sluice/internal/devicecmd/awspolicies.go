@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/awsiot/inventory"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
@@ -16,8 +16,8 @@ import (
 )
 
 // enforcing reports whether a cluster refuses what no policy allows: one is in force, or there is none and logins are required.
-func enforcing(ctx context.Context, cl *client.Client, policies []api.Policy) (bool, error) {
-	if slices.ContainsFunc(policies, func(p api.Policy) bool { return !p.DryRun }) {
+func enforcing(ctx context.Context, cl *client.Client, policies []v1.Policy) (bool, error) {
+	if slices.ContainsFunc(policies, func(p v1.Policy) bool { return !p.DryRun }) {
 		return true, nil
 	}
 	logins, err := cl.DeviceLogins(ctx)
@@ -80,7 +80,7 @@ func (im *awsImport) removed(ctx context.Context, cl *client.Client, name string
 		if d := &im.plan.Devices[i]; names(d.Attributes) {
 			asked++
 			have, _, err := cl.Attributes(ctx, d.Name)
-			if err != nil && !errors.Is(err, api.ErrNotFound) {
+			if err != nil && !errors.Is(err, v1.ErrNotFound) {
 				return false, err
 			}
 			if names(have) {
@@ -119,12 +119,12 @@ func (im *awsImport) updatePolicies(ctx context.Context, cl *client.Client) (err
 func (im *awsImport) putRules(ctx context.Context, cl *client.Client, name string) error {
 	rules := im.plan.Policies[name]
 	err := im.put(ctx, cl, name, inventory.PolicyText(rules, im.mode))
-	if errors.Is(err, api.ErrInvalid) && im.mode == inventory.Auto {
+	if errors.Is(err, v1.ErrInvalid) && im.mode == inventory.Auto {
 		if err = im.put(ctx, cl, name, inventory.PolicyText(rules, inventory.DryRun)); err == nil {
 			im.note("policies that allow nothing once another policy is enforced: repeat the import after sluice cluster upgrade", name)
 		}
 	}
-	if errors.Is(err, api.ErrInvalid) {
+	if errors.Is(err, v1.ErrInvalid) {
 		im.note("policies that are not imported", fmt.Sprintf("%s: %v", name, err))
 		return nil
 	}

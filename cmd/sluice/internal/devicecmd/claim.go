@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -51,7 +51,7 @@ Devices built for AWS IoT Core do the same over MQTT, using their shared claim c
 
 // Run implements kong.
 func (c *claimCreateCmd) Run(ctx context.Context) error {
-	req := api.ClaimRequest{Template: c.Template, Name: c.Name, Expires: c.Expires, Devices: c.Devices, Rate: c.Rate, Again: c.Again, Note: c.Note,
+	req := v1.ClaimRequest{Template: c.Template, Name: c.Name, Expires: c.Expires, Devices: c.Devices, Rate: c.Rate, Again: c.Again, Note: c.Note,
 		Fingerprint: c.Fingerprint, Issue: c.Issue != ""}
 	if c.Certificate != "" {
 		text, err := flagvalue.ReadText(c.Certificate)

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
@@ -53,9 +53,9 @@ func (c *registerCmd) Run(ctx context.Context) error {
 	if c.Expires < 0 {
 		return errors.New("--expires must not be negative")
 	}
-	r := api.Registration{Device: c.ID, Fingerprint: c.Fingerprint, Token: c.Token, Note: c.Note}
+	r := v1.Registration{Device: c.ID, Fingerprint: c.Fingerprint, Token: c.Token, Note: c.Note}
 	if c.Expires > 0 {
-		end := api.Time(time.Now().Add(c.Expires).UnixMicro())
+		end := v1.Time(time.Now().Add(c.Expires).UnixMicro())
 		r.Expires = &end
 	}
 	key := ""
@@ -76,7 +76,7 @@ func (c *registerCmd) Run(ctx context.Context) error {
 		}
 	}
 	return c.With(func(cl *client.Client) error {
-		out, err := cl.Register(ctx, []api.Registration{r})
+		out, err := cl.Register(ctx, []v1.Registration{r})
 		if err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ func (c *registerCmd) Run(ctx context.Context) error {
 		}
 		if c.JSON {
 			return output.JSON(output.Stdout, struct {
-				api.Registered
+				v1.Registered
 				Key string `json:"psk_text,omitempty"`
 			}{out[0], key})
 		}
@@ -135,13 +135,13 @@ func (c *deviceCredentialsCmd) Run(ctx context.Context) error {
 		}
 		all := cl.AllCredentials(ctx, ends)
 		if c.ID != "" {
-			all = func(yield func(api.DeviceCredentials, error) bool) { yield(cl.Credentials(ctx, c.ID)) }
+			all = func(yield func(v1.DeviceCredentials, error) bool) { yield(cl.Credentials(ctx, c.ID)) }
 		}
 		t := output.NewTable(output.Stdout, "DEVICE", "STATE", "CREDENTIAL", "METHOD", "ADDED", "EXPIRES", "NOTE")
 		if c.JSON {
-			return listing.UpTo(c.Limit, all, func(d *api.DeviceCredentials) error { return output.JSONLine(output.Stdout, *d) })
+			return listing.UpTo(c.Limit, all, func(d *v1.DeviceCredentials) error { return output.JSONLine(output.Stdout, *d) })
 		}
-		err := listing.UpTo(c.Limit, all, func(d *api.DeviceCredentials) error {
+		err := listing.UpTo(c.Limit, all, func(d *v1.DeviceCredentials) error {
 			if len(d.Credentials) == 0 {
 				t.Row(d.Device, d.State, "none", "", "", "", "")
 			}
@@ -154,7 +154,7 @@ func (c *deviceCredentialsCmd) Run(ctx context.Context) error {
 	})
 }
 
-func credentialRow(d *api.DeviceCredentials, c *api.Credential) []string {
+func credentialRow(d *v1.DeviceCredentials, c *v1.Credential) []string {
 	state, end := d.State, "never"
 	switch {
 	case c.Revoked:

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -127,7 +127,7 @@ regularly alongside your backups, so that you can delete them again:
 func (c *deletedCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		t := output.NewTable(output.Stdout, "DEVICE", "DELETED", "ROWS LEFT IN")
-		return listing.PrintTable(t, c.JSON, c.Limit, cl.Deletions(ctx, c.ID), func(d *api.Deletion) []string {
+		return listing.PrintTable(t, c.JSON, c.Limit, cl.Deletions(ctx, c.ID), func(d *v1.Deletion) []string {
 			left := "nothing"
 			if len(d.Left) > 0 {
 				left = strings.Join(d.Left, ", ")

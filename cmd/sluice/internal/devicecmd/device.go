@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -53,7 +53,7 @@ type deviceListCmd struct {
 func (c *deviceListCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		t := output.NewTable(output.Stdout, "DEVICE", "FIRST SEEN", "LAST SEEN", ">ATTRIBUTES")
-		return listing.PrintTable(t, c.JSON, c.Limit, cl.Devices(ctx, c.Where), func(d *api.Device) []string {
+		return listing.PrintTable(t, c.JSON, c.Limit, cl.Devices(ctx, c.Where), func(d *v1.Device) []string {
 			if d.FirstSeen == 0 { // it has nothing but credentials
 				return []string{d.ID, "never", "never", "0"}
 			}
@@ -81,7 +81,7 @@ func (c *deviceShowCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printDevice(w io.Writer, d *api.Device) error {
+func printDevice(w io.Writer, d *v1.Device) error {
 	fmt.Fprintf(w, "%s  first seen %s, last seen %s\n", d.ID, d.FirstSeen, d.LastSeen)
 	if d.Health != nil {
 		printHealth(w, d.Health)

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -247,14 +247,14 @@ func (im *fleetImport) unprotect(cells []string) []string {
 }
 
 // registration reads a line.
-func (im *fleetImport) registration(cells []string) (r api.Registration, err error) {
+func (im *fleetImport) registration(cells []string) (r v1.Registration, err error) {
 	cell := func(column string) string {
 		if i, ok := im.columns[column]; ok && i < len(cells) {
 			return cells[i]
 		}
 		return ""
 	}
-	r = api.Registration{Device: cell("device"), Fingerprint: cell("fingerprint"), Certificate: cell("certificate"), Password: cell("password"), Note: cell("note")}
+	r = v1.Registration{Device: cell("device"), Fingerprint: cell("fingerprint"), Certificate: cell("certificate"), Password: cell("password"), Note: cell("note")}
 	r.PasswordHash = cell("hash")
 	if _, err := passhash.Parse(r.Password); err == nil {
 		return r, errors.New("the password is a hash: name the column password_hash")
@@ -269,7 +269,7 @@ func (im *fleetImport) registration(cells []string) (r api.Registration, err err
 		if err != nil {
 			return r, err
 		}
-		at := api.Time(end.UnixMicro())
+		at := v1.Time(end.UnixMicro())
 		r.Expires = &at
 	}
 	return r, nil

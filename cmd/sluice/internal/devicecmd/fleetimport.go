@@ -22,6 +22,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/datafile"
@@ -136,11 +137,11 @@ func (im *fleetImport) flush() error {
 type fleetLine struct {
 	number  int64
 	cells   []string
-	ask     api.Registration
+	ask     v1.Registration
 	key     *ecdsa.PrivateKey // of the certificate that is asked for
 	has     bool              // a certificate of an earlier import
 	refused string            // why; "" if it is not
-	answer  api.Registered
+	answer  v1.Registered
 }
 
 // fleetBatch is sent at once.
@@ -255,7 +256,7 @@ const (
 func (b *fleetBatch) send(interrupted, ctx context.Context, cl *client.Client) error {
 	for try := 1; ; try++ {
 		var waiting []*fleetLine
-		var ask []api.Registration
+		var ask []v1.Registration
 		for _, l := range b.lines {
 			if l.refused == "" && (try == 1 || l.answer.Error != "" && !l.answer.Invalid) {
 				waiting, ask = append(waiting, l), append(ask, l.ask)
@@ -340,7 +341,7 @@ func (im *fleetImport) own(device string) string {
 }
 
 // keep writes the certificate and the key of a device.
-func (im *fleetImport) keep(x *api.Registered, key *ecdsa.PrivateKey) error {
+func (im *fleetImport) keep(x *v1.Registered, key *ecdsa.PrivateKey) error {
 	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
 		return err

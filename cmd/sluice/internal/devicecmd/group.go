@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -51,7 +51,7 @@ func (c *groupListCmd) Run(ctx context.Context) error {
 			return output.JSON(output.Stdout, list)
 		}
 		t := output.NewTable(output.Stdout, "GROUP", ">MADE", ">ACTIVE", ">SUSPENDED", ">RETIRED")
-		for _, g := range append(list.Groups, api.Group{Name: "(all devices)", StateCounts: list.All}) {
+		for _, g := range append(list.Groups, v1.Group{Name: "(all devices)", StateCounts: list.All}) {
 			t.Row(output.Printable(g.Name), strconv.Itoa(g.Made), strconv.Itoa(g.Active), strconv.Itoa(g.Suspended), strconv.Itoa(g.Retired))
 		}
 		return t.Flush()
@@ -73,7 +73,7 @@ type groupShowCmd struct {
 // Run implements kong.
 func (c *groupShowCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
-		return listing.PrintTable(healthTable(output.Stdout), c.JSON, c.Limit, func(yield func(api.DeviceHealth, error) bool) {
+		return listing.PrintTable(healthTable(output.Stdout), c.JSON, c.Limit, func(yield func(v1.DeviceHealth, error) bool) {
 			none := true
 			for d, err := range cl.FleetHealth(ctx, inGroup(c.Name)) {
 				if none = false; !yield(d, err) {
@@ -81,7 +81,7 @@ func (c *groupShowCmd) Run(ctx context.Context) error {
 				}
 			}
 			if none {
-				yield(api.DeviceHealth{}, fmt.Errorf("group %q has no members: see sluice group list", c.Name))
+				yield(v1.DeviceHealth{}, fmt.Errorf("group %q has no members: see sluice group list", c.Name))
 			}
 		}, healthRow)
 	})
@@ -95,7 +95,7 @@ type someDevices struct {
 }
 
 // change has them changed, and says that they are what done says.
-func (s *someDevices) change(ctx context.Context, cl *client.Client, done string, do func([]string) (api.FleetChange, error)) error {
+func (s *someDevices) change(ctx context.Context, cl *client.Client, done string, do func([]string) (v1.FleetChange, error)) error {
 	if (len(s.IDs) > 0) == (s.Where != "") {
 		return errors.New("specify device ids, or select devices with --where")
 	}
@@ -117,7 +117,7 @@ func (s *someDevices) change(ctx context.Context, cl *client.Client, done string
 		}
 	}
 	sum, err := inBatches(ids, do)
-	if errors.Is(err, api.ErrInvalid) && len(ids) == 1 {
+	if errors.Is(err, v1.ErrInvalid) && len(ids) == 1 {
 		return err
 	} else if err != nil {
 		return fmt.Errorf("%w (at least %d of %d devices are done; it is safe to retry)", err, sum.Changed+sum.Unchanged, len(ids))
@@ -135,12 +135,12 @@ func (s *someDevices) change(ctx context.Context, cl *client.Client, done string
 	return nil
 }
 
-func inBatches(ids []string, do func([]string) (api.FleetChange, error)) (sum api.FleetChange, err error) {
+func inBatches(ids []string, do func([]string) (v1.FleetChange, error)) (sum v1.FleetChange, err error) {
 	p := progress.Start(false, "updating devices")
 	defer p.Stop()
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
 	done := 0
-	for some := range slices.Chunk(ids, api.DevicesMax) {
+	for some := range slices.Chunk(ids, v1.DevicesMax) {
 		p.Set(int64(done), int64(len(ids)), output.Count(done)+" of "+output.Count(len(ids)))
 		one, err := do(some)
 		sum.Changed, sum.Unchanged = sum.Changed+one.Changed, sum.Unchanged+one.Unchanged
@@ -171,7 +171,7 @@ func (c *groupAddCmd) Run(ctx context.Context) error {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
-		return c.change(ctx, cl, "added to "+output.Printable(c.Name), func(ids []string) (api.FleetChange, error) { return cl.AddToGroup(ctx, c.Name, ids...) })
+		return c.change(ctx, cl, "added to "+output.Printable(c.Name), func(ids []string) (v1.FleetChange, error) { return cl.AddToGroup(ctx, c.Name, ids...) })
 	})
 }
 
@@ -191,6 +191,6 @@ func (c *groupRemoveCmd) Run(ctx context.Context) error {
 		c.Where = inGroup(c.Name)
 	}
 	return c.With(func(cl *client.Client) error {
-		return c.change(ctx, cl, "removed from "+output.Printable(c.Name), func(ids []string) (api.FleetChange, error) { return cl.RemoveFromGroup(ctx, c.Name, ids...) })
+		return c.change(ctx, cl, "removed from "+output.Printable(c.Name), func(ids []string) (v1.FleetChange, error) { return cl.RemoveFromGroup(ctx, c.Name, ids...) })
 	})
 }

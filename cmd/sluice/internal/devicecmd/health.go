@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -32,7 +32,7 @@ func (c *deviceHealthCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		all := cl.FleetHealth(ctx, c.Where)
 		if len(c.IDs) > 0 {
-			all = func(yield func(api.DeviceHealth, error) bool) {
+			all = func(yield func(v1.DeviceHealth, error) bool) {
 				for _, id := range c.IDs {
 					if !yield(cl.DeviceHealth(ctx, id)) {
 						return
@@ -48,7 +48,7 @@ func healthTable(w io.Writer) *output.Table {
 	return output.NewTable(w, "DEVICE", "STATE", "LAST SEEN", ">RATE/H", ">BATTERY", ">A DAY", ">DAYS LEFT", ">SIGNAL", ">A DAY", "GROUPS", "REASON")
 }
 
-func healthRow(d *api.DeviceHealth) []string {
+func healthRow(d *v1.DeviceHealth) []string {
 	seen := "never"
 	if d.LastSeen != nil {
 		seen = d.LastSeen.String()
@@ -62,7 +62,7 @@ func healthRow(d *api.DeviceHealth) []string {
 }
 
 // gaugeCells are the level, the trend and the days that are left.
-func gaugeCells(g *api.Gauge) [3]string {
+func gaugeCells(g *v1.Gauge) [3]string {
 	if g == nil {
 		return [3]string{"-", "-", "-"}
 	}
@@ -70,7 +70,7 @@ func gaugeCells(g *api.Gauge) [3]string {
 }
 
 // roughly is an estimate for the eye.
-func roughly(f *api.Float) string {
+func roughly(f *v1.Float) string {
 	switch {
 	case f == nil:
 		return "-"
@@ -81,7 +81,7 @@ func roughly(f *api.Float) string {
 }
 
 // printHealth is the part of sluice device show.
-func printHealth(w io.Writer, h *api.Health) {
+func printHealth(w io.Writer, h *v1.Health) {
 	line := h.State
 	if h.Since != nil {
 		line += " since " + h.Since.String()
@@ -95,7 +95,7 @@ func printHealth(w io.Writer, h *api.Health) {
 	if h.Rate != nil {
 		line += ", " + roughly(h.Rate) + " messages per hour"
 	}
-	for i, g := range [...]*api.Gauge{h.Battery, h.Signal} {
+	for i, g := range [...]*v1.Gauge{h.Battery, h.Signal} {
 		if g == nil {
 			continue
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
@@ -36,7 +36,7 @@ func (c *loginsCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		ask := cl.DeviceLogins
 		if c.Mode != "" {
-			ask = func(ctx context.Context) (api.DeviceLogins, error) { return cl.SetDeviceLogins(ctx, c.Mode, c.Force) }
+			ask = func(ctx context.Context) (v1.DeviceLogins, error) { return cl.SetDeviceLogins(ctx, c.Mode, c.Force) }
 		}
 		now, err := ask(ctx)
 		if err != nil {

@@ -3,8 +3,8 @@ package devicecmd
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 )
 
@@ -16,8 +16,8 @@ type stateFlags struct {
 
 func (c *stateFlags) set(ctx context.Context, state, done string) error {
 	return c.With(func(cl *client.Client) error {
-		return c.change(ctx, cl, done, func(ids []string) (api.FleetChange, error) {
-			return cl.SetState(ctx, api.StateRequest{State: state, Reason: c.Reason}, ids...)
+		return c.change(ctx, cl, done, func(ids []string) (v1.FleetChange, error) {
+			return cl.SetState(ctx, v1.StateRequest{State: state, Reason: c.Reason}, ids...)
 		})
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/userfile"
@@ -82,13 +82,13 @@ func compareUsers(ctx context.Context, cl *client.Client, users []userfile.User)
 	return absent, nil
 }
 
-func isImported(c api.Credential) bool {
+func isImported(c v1.Credential) bool {
 	return !c.Revoked && (c.Method == credentials.PasswordHash.String() || c.Note == importedNote)
 }
 
 // conflict says why an import must not add a password to an existing account.
-func conflict(account *api.DeviceCredentials) error {
-	decided := func(c api.Credential) bool { return !c.Learned || c.Revoked }
+func conflict(account *v1.DeviceCredentials) error {
+	decided := func(c v1.Credential) bool { return !c.Learned || c.Revoked }
 	switch {
 	case account.State == credentials.Deleted.String():
 		return fmt.Errorf("%s was deleted, and an import does not bring it back", account.Device)
@@ -124,7 +124,7 @@ func registerUsers(ctx context.Context, cl *client.Client, users []userfile.User
 	for part := range slices.Chunk(users, size) {
 		batch := &fleetBatch{}
 		for i, u := range part {
-			ask := api.Registration{Device: u.Name, PasswordHash: u.Hash, Password: u.Password, Note: importedNote}
+			ask := v1.Registration{Device: u.Name, PasswordHash: u.Hash, Password: u.Password, Note: importedNote}
 			batch.lines = append(batch.lines, &fleetLine{number: int64(done + i + 1), ask: ask})
 		}
 		if err := batch.send(ctx, ctx, cl); err != nil {

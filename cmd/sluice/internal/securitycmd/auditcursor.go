@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/audit/chain"
@@ -24,13 +24,13 @@ import (
 // auditCursor is how far the audit log has been read. A cluster that was restored, rolled back or recovered gives the same numbers to
 // other records, so the cursor also has the hash of the last record of each log.
 type auditCursor struct {
-	after  audit.Position
+	after  chain.Position
 	hashes map[string]string // by log; missing for a position of an earlier release
 	saved  time.Time         // when such a position was written
 }
 
 func newAuditCursor() *auditCursor {
-	return &auditCursor{after: audit.Position{}, hashes: map[string]string{}}
+	return &auditCursor{after: chain.Position{}, hashes: map[string]string{}}
 }
 
 // auditHashes is the file beside a position. The position itself stays a valid value for the parameter after.
@@ -117,7 +117,7 @@ func (c *auditCursor) diverged(ctx context.Context, cl *client.Client, log strin
 	seq := c.after[log]
 	line, r, err := firstAuditRecord(ctx, cl, log, seq-1)
 	switch {
-	case errors.Is(err, api.ErrConflict): // the log is shorter
+	case errors.Is(err, v1.ErrConflict): // the log is shorter
 		return true, nil
 	case err != nil:
 		return false, err
@@ -139,7 +139,7 @@ func (c *auditCursor) diverged(ctx context.Context, cl *client.Client, log strin
 
 // firstAuditRecord returns the first record of a log after a number; nil if there is none.
 func firstAuditRecord(ctx context.Context, cl *client.Client, log string, after uint64) ([]byte, *audit.Record, error) {
-	for line, err := range cl.Audit(ctx, audit.Selection{Log: log, After: audit.Position{log: after}}) {
+	for line, err := range cl.Audit(ctx, chain.Selection{Log: log, After: chain.Position{log: after}}) {
 		if err != nil {
 			return nil, nil, err
 		}

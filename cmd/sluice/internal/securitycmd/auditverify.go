@@ -9,9 +9,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/audit"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
@@ -86,7 +85,7 @@ func readAudit(check *chain.Check, name string) error {
 // compareAudit compares the last records of files with those of the cluster. What is wrong is returned; what cannot be
 // compared, or came later, is said.
 func compareAudit(ctx context.Context, cl *client.Client, found map[string]*chain.Found, complete bool) (wrong []string, err error) {
-	at := audit.Position{}
+	at := chain.Position{}
 	for log, f := range found {
 		at[log] = f.Last
 	}
@@ -126,7 +125,7 @@ func compareAudit(ctx context.Context, cl *client.Client, found map[string]*chai
 
 // verifyCluster has all replicas compute the hashes again.
 func verifyCluster(ctx context.Context, w io.Writer, cl *client.Client) error {
-	check, err := progress.Working(false, "recomputing hashes on all replicas", func() (api.AuditCheck, error) { return cl.CheckAudit(ctx, nil) })
+	check, err := progress.Working(false, "recomputing hashes on all replicas", func() (v1.AuditCheck, error) { return cl.CheckAudit(ctx, nil) })
 	if err != nil {
 		return err
 	}
@@ -156,7 +155,7 @@ func verifyCluster(ctx context.Context, w io.Writer, cl *client.Client) error {
 	return nil
 }
 
-func replicaState(r *api.AuditReplica) string {
+func replicaState(r *v1.AuditReplica) string {
 	switch {
 	case r.Error != "":
 		return "not checked: " + output.Printable(r.Error)

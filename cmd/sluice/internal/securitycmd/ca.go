@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -87,7 +87,7 @@ func (c *caAddCmd) Run(ctx context.Context) error {
 		return errors.New("--name is required when reading from standard input")
 	}
 	return c.With(func(cl *client.Client) error {
-		if err := cl.PutDeviceAuthority(ctx, api.DeviceAuthorityRequest{Name: name, Certificate: string(text), Device: c.Device, Template: c.Template}); err != nil {
+		if err := cl.PutDeviceAuthority(ctx, v1.DeviceAuthorityRequest{Name: name, Certificate: string(text), Device: c.Device, Template: c.Template}); err != nil {
 			return err
 		}
 		fmt.Fprintf(output.Stdout, "CA %s: its devices can log in on all nodes\n", name)

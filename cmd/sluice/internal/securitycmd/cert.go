@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
@@ -40,7 +40,7 @@ func (c *authorityShowCmd) Run(ctx context.Context) error {
 		if c.JSON {
 			return output.JSON(output.Stdout, a)
 		}
-		parts := map[string][]api.Issuer{"nodes": a.Nodes, "devices": a.Devices}
+		parts := map[string][]v1.Issuer{"nodes": a.Nodes, "devices": a.Devices}
 		for _, i := range parts[c.PEM] {
 			if _, err := fmt.Fprint(output.Stdout, i.Certificate); err != nil {
 				return err
@@ -71,10 +71,10 @@ type ownAuthority struct {
 	DevicesKey string `name:"devices-key" placeholder:"FILE" group:"Yours:" help:"Private key of the device CA (unencrypted PEM)."`
 }
 
-func (c *ownAuthority) request() (req api.AuthorityRequest, err error) {
+func (c *ownAuthority) request() (req v1.AuthorityRequest, err error) {
 	for _, own := range []struct {
 		cert, key string
-		into      **api.OwnAuthority
+		into      **v1.OwnAuthority
 	}{{c.NodesCA, c.NodesKey, &req.Nodes}, {c.DevicesCA, c.DevicesKey, &req.Devices}} {
 		if own.cert == "" && own.key == "" {
 			continue
@@ -87,7 +87,7 @@ func (c *ownAuthority) request() (req api.AuthorityRequest, err error) {
 		if err != nil {
 			return req, fmt.Errorf("read CA key: %w", err)
 		}
-		*own.into = &api.OwnAuthority{Certificate: string(cert), Key: string(key)}
+		*own.into = &v1.OwnAuthority{Certificate: string(cert), Key: string(key)}
 	}
 	return req, nil
 }
@@ -144,7 +144,7 @@ func (c *authorityReplaceCmd) Run(ctx context.Context) error {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {
-		a, err := cl.ReplaceAuthority(ctx, api.ReplacementRequest{Step: c.Step, Force: c.Force, AuthorityRequest: own})
+		a, err := cl.ReplaceAuthority(ctx, v1.ReplacementRequest{Step: c.Step, Force: c.Force, AuthorityRequest: own})
 		if err != nil {
 			return err
 		}

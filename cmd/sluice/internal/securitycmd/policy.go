@@ -12,8 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
@@ -92,8 +93,8 @@ func putPolicy(ctx context.Context, cl *client.Client, name string, text []byte)
 		if err != nil {
 			return fmt.Errorf("policy %s was stored, but listing policies failed: %w", name, err)
 		}
-		dry = slices.ContainsFunc(list, func(p api.Policy) bool { return p.Name == name && p.DryRun })
-		if !slices.ContainsFunc(list, func(p api.Policy) bool { return !p.DryRun }) {
+		dry = slices.ContainsFunc(list, func(p v1.Policy) bool { return p.Name == name && p.DryRun })
+		if !slices.ContainsFunc(list, func(p v1.Policy) bool { return !p.DryRun }) {
 			fmt.Fprintln(output.Stdout, "no policy is in force: every client that connects may publish and subscribe on all topics")
 		}
 	}
@@ -125,7 +126,7 @@ func (c *policyTestCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printExplanation(w io.Writer, x *policy.Explanation) error {
+func printExplanation(w io.Writer, x *auth.Explanation) error {
 	b := &strings.Builder{}
 	fmt.Fprintf(b, "%s: %s\n", map[bool]string{true: "allowed", false: "refused"}[x.Allowed], x.Reason)
 	if x.DryRun != "" {
@@ -175,12 +176,12 @@ func (c *policyRefusalsCmd) Run(ctx context.Context) error {
 }
 
 // printMissing gathers refusals by the rule that would have helped, or did it.
-func printMissing(w io.Writer, list []api.Refusal) error {
+func printMissing(w io.Writer, list []v1.Refusal) error {
 	type cause struct {
 		text    string
 		clients map[string]bool
 		count   uint64
-		example *api.Refusal
+		example *v1.Refusal
 	}
 	byText := map[string]*cause{}
 	var all []*cause
@@ -256,7 +257,7 @@ func (c *policyImportCmd) Run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(list, func(p api.Policy) bool { return p.Name == name && !p.DryRun }) {
+			if slices.ContainsFunc(list, func(p v1.Policy) bool { return p.Name == name && !p.DryRun }) {
 				return fmt.Errorf("policy %s is in force, and --dry-run would stop enforcing it: test the new rules under another --name", name)
 			}
 		}

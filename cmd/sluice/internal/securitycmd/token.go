@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -47,7 +47,7 @@ func (c *tokenCreateCmd) Run(ctx context.Context) error {
 		return errors.New("--manage requires --group: without it, an operator manages all devices")
 	}
 	return c.With(func(cl *client.Client) error {
-		t, err := cl.CreateToken(ctx, api.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS, Scope: c.scope()})
+		t, err := cl.CreateToken(ctx, v1.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS, Scope: c.scope()})
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (c *tokenCreateCmd) scope() *auth.Scope {
 	return scope
 }
 
-func describeRole(t *api.Token) string {
+func describeRole(t *v1.Token) string {
 	text := string(t.Role)
 	if t.Scope != nil && len(t.Scope.Allow) > 0 {
 		text += fmt.Sprint(" ", t.Scope.Allow)
@@ -108,7 +108,7 @@ func (c *tokenListCmd) Run(ctx context.Context) error {
 			return err
 		}
 		columns := []string{"TOKEN", "ROLE", "EXPIRES", "LAST USED"}
-		if slices.ContainsFunc(list, func(t api.Token) bool { return t.AccessKeyID != "" }) {
+		if slices.ContainsFunc(list, func(t v1.Token) bool { return t.AccessKeyID != "" }) {
 			columns = append(columns, "AWS ACCESS KEY")
 		}
 		t := output.NewTable(output.Stdout, columns...)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/bench/devcluster"
@@ -57,12 +57,12 @@ func (f secureFiles) close(ctx context.Context, cl *devcluster.Cluster) error {
 	if err != nil {
 		return fmt.Errorf("list the tokens: %w", err)
 	}
-	if slices.ContainsFunc(tokens, func(t api.Token) bool { return t.Name == "dev" }) { // of a start that was cut
+	if slices.ContainsFunc(tokens, func(t v1.Token) bool { return t.Name == "dev" }) { // of a start that was cut
 		if err := c.RevokeToken(ctx, "dev"); err != nil {
 			return fmt.Errorf("revoke the old token: %w", err)
 		}
 	}
-	token, err := c.CreateToken(ctx, api.TokenRequest{Name: "dev", Role: auth.Admin, Expires: secretsLife.String()})
+	token, err := c.CreateToken(ctx, v1.TokenRequest{Name: "dev", Role: auth.Admin, Expires: secretsLife.String()})
 	if err != nil {
 		return fmt.Errorf("create token: %w", err)
 	}
@@ -81,7 +81,7 @@ func (f secureFiles) close(ctx context.Context, cl *devcluster.Cluster) error {
 		return fmt.Errorf("store policy: %w", err)
 	}
 	const note = "sluice dev --secure"
-	done, err := c.Register(ctx, []api.Registration{{Device: firstDevice, Certificate: string(cert), Note: note}, {Device: secondDevice, Token: true, Note: note}})
+	done, err := c.Register(ctx, []v1.Registration{{Device: firstDevice, Certificate: string(cert), Note: note}, {Device: secondDevice, Token: true, Note: note}})
 	if err != nil {
 		return fmt.Errorf("register devices: %w", err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
@@ -271,7 +272,7 @@ func (r *restore) save() error {
 
 // object restores one object that is not done yet.
 func (r *restore) object(ctx context.Context, o *archive.Object, before []archive.Object, at, of int) error {
-	file := r.path(fmt.Sprintf("%s-%s.ndjson.gz", parquet.FolderName(o.Shard), strings.TrimSuffix(parquet.Name(parquet.Range{From: o.From, To: o.To}), ".parquet")))
+	file := r.path(fmt.Sprintf("%s-%s.ndjson.gz", parquet.FolderName(o.Shard), strings.TrimSuffix(parquet.Name(store.Range{From: o.From, To: o.To}), ".parquet")))
 	if slices.Contains(r.position.Done, o.Key) {
 		return r.clean(file) // of a run that ended just there
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/device/anomalies"
 )
@@ -18,7 +18,7 @@ func AnomalyTable(w io.Writer) *output.Table {
 }
 
 // AnomalyRow returns the cells of an anomaly.
-func AnomalyRow(a *api.Anomaly) []string {
+func AnomalyRow(a *v1.Anomaly) []string {
 	closed := "open"
 	if a.Closed != nil {
 		closed = a.Closed.String()
@@ -35,7 +35,7 @@ func AnomalyRow(a *api.Anomaly) []string {
 }
 
 // detail describes the unusual statistic, or the reading that triggered a rule.
-func detail(a *api.Anomaly) string {
+func detail(a *v1.Anomaly) string {
 	if a.Detail == "" {
 		return "-"
 	}
@@ -45,7 +45,7 @@ func detail(a *api.Anomaly) string {
 	return output.Printable(a.Detail)
 }
 
-func acknowledged(a *api.Anomaly) string {
+func acknowledged(a *v1.Anomaly) string {
 	if a.Acknowledged == nil {
 		return "-"
 	}
@@ -53,7 +53,7 @@ func acknowledged(a *api.Anomaly) string {
 }
 
 // Brief is a number for the eye.
-func Brief(f api.Float) string {
+func Brief(f v1.Float) string {
 	if math.IsNaN(float64(f)) {
 		return "-"
 	}
@@ -61,7 +61,7 @@ func Brief(f api.Float) string {
 }
 
 // CauseOf has the source of a finding in front, and marks what was found in a backlog.
-func CauseOf(a *api.Anomaly) string {
+func CauseOf(a *v1.Anomaly) string {
 	if a.Past {
 		return a.Cause + " (past)"
 	}

@@ -7,48 +7,48 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // ReadingColumns are the columns of one device's readings.
-var ReadingColumns = []listing.Column[api.Reading]{
-	{Name: "time", Title: "TIME", Cell: func(r *api.Reading) string { return r.Time.String() }},
-	{Name: "sensor", Title: "SENSOR", Cell: func(r *api.Reading) string { return r.Sensor }},
+var ReadingColumns = []listing.Column[v1.Reading]{
+	{Name: "time", Title: "TIME", Cell: func(r *v1.Reading) string { return r.Time.String() }},
+	{Name: "sensor", Title: "SENSOR", Cell: func(r *v1.Reading) string { return r.Sensor }},
 	{Name: ">value", Title: "", Cell: csvValue},
 	{Name: "", Title: ">VALUE", Cell: tableValue},
-	{Name: ">score", Title: "", Cell: func(r *api.Reading) string { return strconv.FormatFloat(float64(r.Score), 'g', -1, 32) }},
+	{Name: ">score", Title: "", Cell: func(r *v1.Reading) string { return strconv.FormatFloat(float64(r.Score), 'g', -1, 32) }},
 	{Name: "", Title: ">SCORE", Cell: tableScore},
-	{Name: ">quality", Title: "", Cell: func(r *api.Reading) string { return strconv.Itoa(int(r.Quality)) }},
-	{Name: "", Title: "QUALITY", Cell: (*api.Reading).QualityNames},
+	{Name: ">quality", Title: "", Cell: func(r *v1.Reading) string { return strconv.Itoa(int(r.Quality)) }},
+	{Name: "", Title: "QUALITY", Cell: (*v1.Reading).QualityNames},
 }
 
 // ColumnsWith returns ReadingColumns, with the CSV columns for marked readings if any are included.
-func ColumnsWith(include telemetry.Quality) []listing.Column[api.Reading] {
+func ColumnsWith(include telemetry.Quality) []listing.Column[v1.Reading] {
 	if include == 0 {
 		return ReadingColumns
 	}
-	return slices.Concat(ReadingColumns, []listing.Column[api.Reading]{
-		{Name: "text", Cell: func(r *api.Reading) string { return *cmp.Or(r.Text, new("")) }},
-		{Name: "status", Cell: func(r *api.Reading) string { return string(r.Status) }},
+	return slices.Concat(ReadingColumns, []listing.Column[v1.Reading]{
+		{Name: "text", Cell: func(r *v1.Reading) string { return *cmp.Or(r.Text, new("")) }},
+		{Name: "status", Cell: func(r *v1.Reading) string { return string(r.Status) }},
 	})
 }
 
 // DeviceColumnsWith is ColumnsWith preceded by the device id.
-func DeviceColumnsWith(include telemetry.Quality) []listing.Column[api.DeviceReading] {
-	return listing.OfDevice(func(r *api.DeviceReading) string { return r.DeviceID }, func(r *api.DeviceReading) *api.Reading { return &r.Reading }, ColumnsWith(include))
+func DeviceColumnsWith(include telemetry.Quality) []listing.Column[v1.DeviceReading] {
+	return listing.OfDevice(func(r *v1.DeviceReading) string { return r.DeviceID }, func(r *v1.DeviceReading) *v1.Reading { return &r.Reading }, ColumnsWith(include))
 }
 
-func csvValue(r *api.Reading) string {
+func csvValue(r *v1.Reading) string {
 	if r.Text != nil {
 		return ""
 	}
 	return strconv.FormatFloat(float64(r.Value), 'g', -1, 64)
 }
 
-func tableValue(r *api.Reading) string {
+func tableValue(r *v1.Reading) string {
 	text := output.Number(float64(r.Value))
 	if r.Text != nil {
 		text = cmp.Or(*r.Text, `""`)
@@ -61,7 +61,7 @@ func tableValue(r *api.Reading) string {
 	return text
 }
 
-func tableScore(r *api.Reading) string {
+func tableScore(r *v1.Reading) string {
 	if r.Quality&telemetry.QualityMarked != 0 {
 		return "-"
 	}
@@ -69,7 +69,7 @@ func tableScore(r *api.Reading) string {
 }
 
 // Sensors lists the sensors of a device that have a latest value.
-func Sensors(d *api.Device) string {
+func Sensors(d *v1.Device) string {
 	var names []string
 	for _, r := range d.AllLatest() {
 		names = append(names, r.Sensor)

@@ -1,12 +1,12 @@
 package view
 
 import (
-	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
 // RefusalText describes a denied MQTT action and the rule responsible.
-func RefusalText(r *api.Refusal) string {
+func RefusalText(r *v1.Refusal) string {
 	what := r.Action
 	if r.Topic != "" {
 		what += " " + output.Printable(r.Topic)

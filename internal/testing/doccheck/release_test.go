@@ -1,13 +1,9 @@
-package compat
+package doccheck
 
 import (
-	"go/build"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/lib/release"
@@ -22,26 +18,6 @@ func readFile(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-func TestNoPackageBecomesPublicByAccident(t *testing.T) {
-	public := strings.Fields(readFile(t, "testdata/packages.txt"))
-	err := fs.WalkDir(os.DirFS(root), ".", func(dir string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.IsDir() {
-			return err
-		}
-		if slices.Contains([]string{"internal", "testdata", "node_modules", ".git"}, entry.Name()) || dir == "bin" || dir == "data" {
-			return fs.SkipDir
-		}
-		p, err := build.ImportDir(filepath.Join(root, dir), 0)
-		if err == nil && !p.IsCommand() && len(p.GoFiles) > 0 && !slices.Contains(public, dir) {
-			t.Errorf("package %s is public, and would have to stay: move it below internal, or add it to testdata/packages.txt", dir)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestVersionsAgree(t *testing.T) {
