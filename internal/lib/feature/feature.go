@@ -71,6 +71,9 @@ const (
 	// Version13 is the only level that version 1.3 adds.
 	Version13 = 22
 
+	// Minimum is the lowest level at which a cluster serves. A lower cluster is raised when it is opened.
+	Minimum = Version13
+
 	// Latest is the highest that this program knows.
 	Latest = Version13
 )
