@@ -175,12 +175,16 @@ lint-go: ## go mod tidy and golangci-lint, which includes gofmt and vet
 fmt: ## gofmt everything
 	gofmt -w .
 
-bench-failover: build ## measure failover time over 50 leader kills, and elections on a busy machine
-	$(SLUICE) bench failover --kills 50
-	$(SLUICE) bench elections --duration 1m
+.PHONY: bench-tools
+bench-tools: build ## build bin/sluice-bench, which has the benchmarks of single components
+	$(GO) build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/sluice-bench ./bench/cmd/sluice-bench
 
-bench: build ## measure acknowledged messages per second, latency, CPU and log bytes per message
-	$(SLUICE) bench ingest
+bench-failover: bench-tools ## measure failover time over 50 leader kills, and elections on a busy machine
+	$(SLUICE) bench failover --kills 50
+	bin/sluice-bench elections --duration 1m
+
+bench: bench-tools ## measure acknowledged messages per second, latency, CPU and log bytes per message
+	bin/sluice-bench ingest
 
 bench-rivals: build bin/nats-server bin/mosquitto bin/floor ## the same loads on Sluice, mosquitto and nats-server; the report is bin/compare.html (ARGS='--rounds 1')
 	$(SLUICE) bench compare --html bin/compare.html $(ARGS)
@@ -210,12 +214,12 @@ bench-million: build ## the highest rate that passes with a million devices, bes
 
 .PHONY: bench-budget
 bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
 .PHONY: bench-rounds
 bench-rounds: $(if $(BINARY),,build) ## rates of busy clients and syncs of sparse fleets with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench && BUDGET_BEFORE="$$before" \
+	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -vet=off -count 1 -timeout 0 -run TestRoundsKeep
 
 .PHONY: bench-database
@@ -242,8 +246,8 @@ bench-layout: ## CPU, WAL, disk and read times of TimescaleDB's layouts, beside 
 bench-connections: ## 500,000 clients on one node over an in-memory listener, without sockets; needs 4 GiB of memory (CLIENTS=100000)
 	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./node
 
-bench-console: build ## measure console page size and load time with a million devices; needs 3 GiB of memory per node (ARGS='--nodes 1')
-	$(SLUICE) bench console $(ARGS)
+bench-console: bench-tools ## measure console page size and load time with a million devices; needs 3 GiB of memory per node (ARGS='--nodes 1')
+	bin/sluice-bench console $(ARGS)
 
 bench-store: ## measure latency and CPU of querying one device's last hour among 100 M samples; generates 400 MB once (SLUICE_BENCH_STORE)
 	@uptime

@@ -30,9 +30,9 @@ type StageShare struct {
 
 // MeasureCost profiles the nodes for d, in whole seconds. With a dir, the profiles are kept there as NODE.pprof.
 func MeasureCost(ctx context.Context, c *devcluster.Cluster, d time.Duration, dir string) (*Cost, error) {
-	var from, to scaleCounters
-	_ = from.read(ctx, c) // releases before 1.0 lack some of these counters
-	before, err := observe(ctx, c)
+	var from, to Counters
+	_ = from.Read(ctx, c) // releases before 1.0 lack some of these counters
+	before, err := Observe(ctx, c)
 	ownBefore, ownErr := CPUOf(os.Getpid())
 	if err := errors.Join(err, ownErr); err != nil {
 		return nil, err
@@ -50,18 +50,18 @@ func MeasureCost(ctx context.Context, c *devcluster.Cluster, d time.Duration, di
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("profile the nodes: %w", err)
 	}
-	after, err := observe(ctx, c)
+	after, err := Observe(ctx, c)
 	ownAfter, ownErr := CPUOf(os.Getpid())
 	if err := errors.Join(err, ownErr); err != nil {
 		return nil, err
 	}
-	if to.read(ctx, c) != nil {
+	if to.Read(ctx, c) != nil {
 		to = from
 	}
 	return &Cost{
-		Nodes: after.cpu - before.cpu, Own: ownAfter - ownBefore, Stages: shares(profiles),
-		Blocks: after.blocks - before.blocks, LogBytes: after.logBytes - before.logBytes,
-		Syncs: to.syncs - from.syncs, CrossZoneBytes: to.crossZone - from.crossZone,
+		Nodes: after.CPU - before.CPU, Own: ownAfter - ownBefore, Stages: shares(profiles),
+		Blocks: after.Blocks - before.Blocks, LogBytes: after.LogBytes - before.LogBytes,
+		Syncs: to.Syncs - from.Syncs, CrossZoneBytes: to.CrossZone - from.CrossZone,
 	}, nil
 }
 
@@ -81,7 +81,7 @@ func shares(profiles []*profile.Profile) (out []StageShare) {
 	for _, v := range stages {
 		total += v
 	}
-	for _, name := range stageOrder {
+	for _, name := range StageOrder {
 		out = append(out, StageShare{Name: name, Share: stages[name] / max(total, 1)})
 	}
 	return out

@@ -43,9 +43,9 @@ func deliver(ctx context.Context, load Load, patience time.Duration) (map[string
 	if err != nil {
 		return nil, err
 	}
-	defer sub.close()
-	defer context.AfterFunc(ctx, sub.close)()
-	if err := sub.subscribe("devices/" + load.device(0, 0) + "/telemetry"); err != nil {
+	defer sub.Stop()
+	defer context.AfterFunc(ctx, sub.Stop)()
+	if err := sub.Subscribe("devices/" + load.device(0, 0) + "/telemetry"); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
 	time.Sleep(deliverySpread)
@@ -53,7 +53,7 @@ func deliver(ctx context.Context, load Load, patience time.Duration) (map[string
 	go func() {
 		defer close(done)
 		for wait := patience; ; {
-			payload, err := sub.receive(wait)
+			payload, err := sub.Receive(wait)
 			if err != nil {
 				return // what has not come by now is missing
 			}
@@ -63,25 +63,25 @@ func deliver(ctx context.Context, load Load, patience time.Duration) (map[string
 		}
 	}()
 	if _, err = Run(ctx, load); err != nil {
-		sub.close()
+		sub.Stop()
 	}
 	<-done
 	return got, err
 }
 
-func (p *publisher) subscribe(filter string) error {
+func (p *Publisher) Subscribe(filter string) error {
 	if _, err := p.Write(mqtt.V311.Subscribe(1, filter)); err != nil {
 		return err
 	}
-	got, err := p.packet(dialMax)
+	got, err := p.packet(DialMax)
 	if err == nil && !bytes.Equal(got.Codes, []byte{1}) {
 		err = fmt.Errorf("got packet type %d with codes % x, want a SUBACK that grants QoS 1", got.Type, got.Codes)
 	}
 	return err
 }
 
-// receive waits for a PUBLISH of QoS 1, acknowledges it and returns its payload.
-func (p *publisher) receive(wait time.Duration) (string, error) {
+// Receive waits for a PUBLISH of QoS 1, acknowledges it and returns its payload.
+func (p *Publisher) Receive(wait time.Duration) (string, error) {
 	got, err := p.packet(wait)
 	if err != nil {
 		return "", err
@@ -93,9 +93,9 @@ func (p *publisher) receive(wait time.Duration) (string, error) {
 	return got.Payload, err
 }
 
-func (p *publisher) packet(wait time.Duration) (mqtt.Packet, error) {
+func (p *Publisher) packet(wait time.Duration) (mqtt.Packet, error) {
 	if err := p.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return mqtt.Packet{}, err
 	}
-	return mqtt.V311.Read(p.r)
+	return mqtt.V311.Read(p.Reader)
 }

@@ -9,7 +9,9 @@
 // the nodes' processes, is the steadier figure and messages per second the
 // noisier one.
 //
-// The folders below hold what else only measurements and tests need: report, results as
+// The folders below hold what else only measurements and tests need: scenarios and
+// cmd/sluice-bench, the benchmarks of components, which bin/sluice does not link; command,
+// the flags that all benchmarks share; report, results as
 // text and HTML; compare, other brokers under the same loads; floor, the least that a durable
 // acknowledgement costs; million, a large fleet; devcluster,
 // the local cluster, and simulate, the simulated devices, which `sluice dev` shows

@@ -65,7 +65,7 @@ type FailoverKill struct {
 }
 
 const (
-	failoverNodes = 3
+	ClusterNodes  = 3
 	failoverPause = 20 * time.Millisecond // between two publishes of a client: the resolution of a gap
 	// failoverWatch is how long a kill is watched, a multiple of the bound.
 	failoverWatch = 4 * time.Second
@@ -116,7 +116,7 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	clients := watchers(c, cfg.Shards)
+	clients := Watchers(c, cfg.Shards)
 	mach, err := watchMachine(cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -126,16 +126,16 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 	var done sync.WaitGroup
 	done.Go(func() { mach.run(running) })
 	for _, w := range clients {
-		done.Go(func() { w.Run(running, drainMax) })
+		done.Go(func() { w.Run(running, DrainMax) })
 	}
 	defer done.Wait()
 	defer cancel()
 	out = &Failover{Kills: cfg.Kills, Clients: len(clients)}
-	out.LoadBefore = loadAverage()
+	out.LoadBefore = LoadAverage()
 	var all samples
 	var longest []time.Duration
 	for k := range cfg.Kills {
-		kill, s, err := killOne(ctx, c, clients, c.Nodes()[k%failoverNodes], mach)
+		kill, s, err := killOne(ctx, c, clients, c.Nodes()[k%ClusterNodes], mach)
 		if ctx.Err() != nil && k > 0 {
 			out.Kills = k // interrupted: what is known is reported
 			break
@@ -148,11 +148,11 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 		all.add(s)
 		fmt.Fprintf(cfg.Progress, "kill %d of %d: %s led %d shards, acknowledgements resumed after %.0f ms (median), %.0f ms (max); process exited after %.0f ms, other clients waited %.0f ms (median), %.0f ms (max); disk page write %.0f ms, scheduling delay %.0f ms\n", k+1, cfg.Kills, kill.Node, kill.Led, kill.P50, kill.Max, kill.Dying, kill.Others, kill.HungFor, kill.Sync, kill.Late)
 	}
-	out.LoadAfter = loadAverage()
-	out.Affected, out.Led, out.Connected, out.Others = gapsOf(slices.Concat(all.led, all.connected)), gapsOf(all.led), gapsOf(all.connected), gapsOf(all.others)
-	out.Longest, out.Dying = gapsOf(longest), gapsOf(all.dying)
+	out.LoadAfter = LoadAverage()
+	out.Affected, out.Led, out.Connected, out.Others = GapsOf(slices.Concat(all.led, all.connected)), GapsOf(all.led), GapsOf(all.connected), GapsOf(all.others)
+	out.Longest, out.Dying = GapsOf(longest), GapsOf(all.dying)
 	// A run that was interrupted is judged as well, with the node that was down just then.
-	last, end := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	last, end := context.WithTimeout(context.WithoutCancel(ctx), ClusterPatience)
 	defer end()
 	for _, n := range c.Nodes() {
 		if ctx.Err() != nil && !n.Running() {
@@ -164,19 +164,21 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 	if err = errors.Join(err, c.WaitReady(last)); err != nil {
 		return nil, err
 	}
-	out.Checks = judgeHistories(last, c, historiesOf(clients))
+	out.Checks = JudgeHistories(last, c, HistoriesOf(clients))
 	return out, nil
 }
 
-func historiesOf(clients []*watcher) (out []History) {
+func HistoriesOf(clients []*watcher) (out []History) {
 	for _, w := range clients {
 		out = append(out, w.History())
 	}
 	return out
 }
 
-// watchers makes one client per shard; neighbours begin at different nodes.
-func watchers(c *devcluster.Cluster, shards uint32) []*watcher { return watchersOf(addrs(c), shards) }
+// Watchers makes one client per shard; neighbours begin at different nodes.
+func Watchers(c *devcluster.Cluster, shards uint32) []*watcher {
+	return watchersOf(MQTTAddrs(c), shards)
+}
 
 func watchersOf(list []string, shards uint32) []*watcher {
 	var out []*watcher
@@ -204,7 +206,7 @@ func (s *samples) add(t *samples) {
 }
 
 func killOne(ctx context.Context, c *devcluster.Cluster, clients []*watcher, victim *devcluster.Node, mach *machine) (*FailoverKill, *samples, error) {
-	leaders, err := settled(ctx, c)
+	leaders, err := AwaitSettled(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -219,12 +221,12 @@ func killOne(ctx context.Context, c *devcluster.Cluster, clients []*watcher, vic
 		return nil, nil, err
 	}
 	died := time.Since(kill.At)
-	kill.Dying = ms(died)
+	kill.Dying = Milliseconds(died)
 	if err := retry.Sleep(ctx, failoverWatch); err != nil {
 		return nil, nil, err
 	}
 	slowest, latest := mach.longest()
-	kill.Sync, kill.Late = ms(slowest), ms(latest)
+	kill.Sync, kill.Late = Milliseconds(slowest), Milliseconds(latest)
 	s := &samples{dying: []time.Duration{died}}
 	var affected []time.Duration
 	for _, w := range clients {
@@ -239,16 +241,16 @@ func killOne(ctx context.Context, c *devcluster.Cluster, clients []*watcher, vic
 			s.led = append(s.led, gap)
 		default:
 			s.others = append(s.others, gap)
-			if ms(gap) > kill.HungFor {
-				kill.Hung, kill.HungFor = w.Device, ms(gap)
+			if Milliseconds(gap) > kill.HungFor {
+				kill.Hung, kill.HungFor = w.Device, Milliseconds(gap)
 			}
 			continue
 		}
-		if affected = append(affected, gap); ms(gap) > kill.Max {
-			kill.Max, kill.Slow, kill.SlowTo = ms(gap), w.Device, uint32(w.shard)
+		if affected = append(affected, gap); Milliseconds(gap) > kill.Max {
+			kill.Max, kill.Slow, kill.SlowTo = Milliseconds(gap), w.Device, uint32(w.shard)
 		}
 	}
-	kill.P50, kill.Others = gapsOf(affected).P50, gapsOf(slices.Clone(s.others)).P50
+	kill.P50, kill.Others = GapsOf(affected).P50, GapsOf(slices.Clone(s.others)).P50
 	if err := victim.Start(); err != nil {
 		return nil, nil, err
 	}
@@ -281,9 +283,9 @@ func goHome(ctx context.Context, clients []*watcher) error {
 	return fmt.Errorf("clients did not return to their nodes within %v", settleMax)
 }
 
-// settled waits until every shard has a leader, all nodes are alive and no
+// AwaitSettled waits until every shard has a leader, all nodes are alive and no
 // leadership has moved for a while, and returns the leaders.
-func settled(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardID]telemetry.NodeID, error) {
+func AwaitSettled(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardID]telemetry.NodeID, error) {
 	var last map[telemetry.ShardID]telemetry.NodeID
 	since := time.Now()
 	for end := time.Now().Add(settleMax); time.Now().Before(end); {
@@ -333,19 +335,19 @@ func leadersOf(ctx context.Context, c *devcluster.Cluster) (map[telemetry.ShardI
 func (f *Failover) Report() *report.Report {
 	r := &report.Report{Title: "Fail-over", Checks: f.Checks,
 		Summary: fmt.Sprintf("Acknowledgement gaps and data loss when one of three nodes is killed without warning, %d times, while %d devices are publishing.", f.Kills, f.Clients)}
-	r.Figure(millis(f.Affected.P50), "median wait of an affected device")
-	r.Figure(millis(f.Affected.Max), "longest wait of an affected device")
+	r.Figure(FormatMillis(f.Affected.P50), "median wait of an affected device")
+	r.Figure(FormatMillis(f.Affected.Max), "longest wait of an affected device")
 	lines := []report.Series{{Name: "affected, longest"}, {Name: "affected, median"}, {Name: "others, median"}}
 	for _, k := range f.Each {
 		extend(lines, k.Max, k.P50, k.Others)
 	}
 	r.Add(&report.Lines{Title: "Acknowledgement gap per kill", X: "kill", Y: "ms", Series: lines})
-	t := gapsTable(r, "Longest acknowledgement gap, ms", f.LoadBefore, f.LoadAfter)
-	f.Affected.row(t, "affected clients")
-	f.Led.row(t, "using its shards through another node")
-	f.Connected.row(t, "connected to the killed node")
-	f.Longest.row(t, "slowest client per kill")
-	f.Others.row(t, "others (control)")
-	f.Dying.row(t, "from signal to process exit")
+	t := GapsTable(r, "Longest acknowledgement gap, ms", f.LoadBefore, f.LoadAfter)
+	f.Affected.Row(t, "affected clients")
+	f.Led.Row(t, "using its shards through another node")
+	f.Connected.Row(t, "connected to the killed node")
+	f.Longest.Row(t, "slowest client per kill")
+	f.Others.Row(t, "others (control)")
+	f.Dying.Row(t, "from signal to process exit")
 	return r
 }

@@ -8,14 +8,14 @@ import (
 )
 
 func TestGapsAreQuantilesOfWhatWasSeen(t *testing.T) {
-	if g := gapsOf(nil); g != (Gaps{}) {
+	if g := GapsOf(nil); g != (Gaps{}) {
 		t.Errorf("nothing seen gives %+v", g)
 	}
 	var ds []time.Duration
 	for i := range 200 {
 		ds = append(ds, time.Duration((i*7)%200+1)*time.Millisecond)
 	}
-	if g, want := gapsOf(ds), (Gaps{Count: 200, P50: 101, P90: 181, P99: 199, Max: 200}); g != want {
+	if g, want := GapsOf(ds), (Gaps{Count: 200, P50: 101, P90: 181, P99: 199, Max: 200}); g != want {
 		t.Errorf("got %+v, want %+v", g, want)
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// Setup is what every scenario needs for its nodes. It and the scenarios are flags of sluice bench.
+// Setup is what every scenario needs for its nodes. It and the scenarios are flags of sluice bench and sluice-bench.
 type Setup struct {
 	Shards   uint32    `default:"${shards=24}" help:"${shards_help=Shards.}"`
 	Dir      string    `name:"data" default:"" help:"Data directory for the cluster; default: a temporary directory."`
@@ -29,6 +30,9 @@ func (s *Setup) AfterApply() (err error) {
 	return nil
 }
 
+// SetBinary selects the executable of the nodes, which is the running one by default.
+func (s *Setup) SetBinary(path string) { s.Binary = path }
+
 // SetSeed takes the flag that all scenarios share, with a cluster or without.
 func (s *Setup) SetSeed(seed uint64) { s.Seed = seed }
 
@@ -41,15 +45,15 @@ func (s *Setup) Cluster(ctx context.Context, environ ...string) (*devcluster.Clu
 // ClusterWith is Cluster with further options.
 func (s *Setup) ClusterWith(ctx context.Context, opts devcluster.Options) (*devcluster.Cluster, func() error, error) {
 	opts.Binary = s.Binary
-	opts.Nodes, opts.Shards = failoverNodes, s.Shards
+	opts.Nodes, opts.Shards = ClusterNodes, s.Shards
 	opts.Debug = true
-	return freshCluster(ctx, s.Dir, opts)
+	return FreshCluster(ctx, s.Dir, opts)
 }
 
-// freshCluster starts a cluster in dir, or in a temporary directory, and waits until
+// FreshCluster starts a cluster in dir, or in a temporary directory, and waits until
 // its leaders have settled; directory, zones, ports and the level of its logs are chosen here.
 // The function it returns stops the cluster and removes what is temporary.
-func freshCluster(ctx context.Context, dir string, opts devcluster.Options) (*devcluster.Cluster, func() error, error) {
+func FreshCluster(ctx context.Context, dir string, opts devcluster.Options) (*devcluster.Cluster, func() error, error) {
 	remove := func() error { return nil }
 	opts.LogLevel = "info" // the logs stay with the directory
 	if dir == "" {
@@ -72,10 +76,22 @@ func freshCluster(ctx context.Context, dir string, opts devcluster.Options) (*de
 	}
 	stop := func() error { return errors.Join(c.Stop(context.WithoutCancel(ctx)), remove()) }
 	if err = c.WaitReady(ctx); err == nil {
-		_, err = settled(ctx, c)
+		_, err = AwaitSettled(ctx, c)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, stop())
 	}
 	return c, stop, nil
 }
+
+func MQTTAddrs(c *devcluster.Cluster) []string {
+	var out []string
+	for _, n := range c.Nodes() {
+		out = append(out, n.MQTT)
+	}
+	return out
+}
+
+// ClusterPatience bounds how long a cluster on a busy machine may refuse connections and
+// questions before the run is given up.
+const ClusterPatience = 5 * time.Minute

@@ -88,18 +88,19 @@ type Result struct {
 	Elapsed   time.Duration
 	Latency   *hdrhistogram.Histogram // microseconds, from the intended sending to the ack
 
-	load  Load
-	acked []uint64 // by connection
+	AckedByConnection []uint64
+
+	load Load
 }
 
 // Rate is acknowledged publishes per second.
 func (r *Result) Rate() float64 { return float64(r.Acked) / r.Elapsed.Seconds() }
 
-// latencyMaxMicros is the end of the histogram: a minute.
-const latencyMaxMicros = 60_000_000
+// LatencyMaxMicros is the end of the histogram: a minute.
+const LatencyMaxMicros = 60_000_000
 
-// drainMax bounds the wait for the last acks.
-const drainMax = 15 * time.Second
+// DrainMax bounds the wait for the last acks.
+const DrainMax = 15 * time.Second
 
 // Run publishes until Duration is over and the last acks are in, or ctx ends.
 func Run(ctx context.Context, l Load) (*Result, error) {
@@ -107,11 +108,11 @@ func Run(ctx context.Context, l Load) (*Result, error) {
 	if len(l.Addrs) == 0 || l.Connections < 1 || l.Window < 1 || l.Window > 65535 {
 		return nil, errors.New("a load needs addresses, connections and a window of 1 to 65535")
 	}
-	conns := make([]*publisher, l.Connections)
+	conns := make([]*Publisher, l.Connections)
 	defer func() {
 		for _, c := range conns {
 			if c != nil {
-				c.close()
+				c.Stop()
 			}
 		}
 	}()
@@ -132,12 +133,12 @@ func Run(ctx context.Context, l Load) (*Result, error) {
 	}
 	runners := make([]runner, len(conns))
 	for i, c := range conns {
-		runners[i] = runner{load: &l, conn: c, index: i, hist: hdrhistogram.New(1, latencyMaxMicros, digits)}
+		runners[i] = runner{load: &l, conn: c, index: i, hist: hdrhistogram.New(1, LatencyMaxMicros, digits)}
 	}
-	res := &Result{Latency: hdrhistogram.New(1, latencyMaxMicros, 3), load: l}
+	res := &Result{Latency: hdrhistogram.New(1, LatencyMaxMicros, 3), load: l}
 	errs := make([]error, len(conns))
 	err := l.Around(func() {
-		ctx, cancel := context.WithTimeout(ctx, l.Duration+drainMax)
+		ctx, cancel := context.WithTimeout(ctx, l.Duration+DrainMax)
 		defer cancel()
 		var wg sync.WaitGroup
 		start := time.Now()
@@ -152,13 +153,15 @@ func Run(ctx context.Context, l Load) (*Result, error) {
 	})
 	for i := range runners {
 		r := &runners[i]
-		res.Published, res.Acked, res.acked = res.Published+r.published, res.Acked+r.acked, append(res.acked, r.acked)
+		res.Published += r.published
+		res.Acked += r.acked
+		res.AckedByConnection = append(res.AckedByConnection, r.acked)
 		res.Latency.Merge(r.hist)
 	}
 	return res, errors.Join(append(errs, err)...)
 }
 
-func lastAck(conns []*publisher, start time.Time) time.Duration {
+func lastAck(conns []*Publisher, start time.Time) time.Duration {
 	var last time.Time
 	for _, c := range conns {
 		if c.lastAck.After(last) {

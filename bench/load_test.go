@@ -30,7 +30,7 @@ func TestLoadKeepsToItsWindow(t *testing.T) {
 				return
 			}
 			defer nc.Close()
-			p := &publisher{Conn: nc, r: bufio.NewReader(nc)}
+			p := &Publisher{Conn: nc, Reader: bufio.NewReader(nc)}
 			for wait := time.Minute; ; {
 				got, err := p.packet(wait)
 				if err != nil {

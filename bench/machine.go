@@ -71,5 +71,5 @@ func (m *machine) close() error {
 	return errors.Join(m.err, m.f.Close(), os.Remove(m.f.Name()))
 }
 
-// loadAverage is the machine's, over a minute; 0 where the kernel tells none.
-func loadAverage() float64 { return report.ThisMachine().Load }
+// LoadAverage is the machine's, over a minute; 0 where the kernel tells none.
+func LoadAverage() float64 { return report.ThisMachine().Load }

@@ -19,32 +19,32 @@ import (
 	"github.com/sluice-iot/sluice/bench/devcluster"
 )
 
-// observation is what the nodes have spent and written so far, all together.
-type observation struct {
-	cpu                          time.Duration
-	logBytes, blockBytes, blocks float64
-	snapshotBytes, snapshots     float64
+// Observation is what the nodes have spent and written so far, all together.
+type Observation struct {
+	CPU                          time.Duration
+	LogBytes, BlockBytes, Blocks float64
+	SnapshotBytes, snapshots     float64
 }
 
-func observe(ctx context.Context, c *devcluster.Cluster) (o observation, err error) {
+func Observe(ctx context.Context, c *devcluster.Cluster) (o Observation, err error) {
 	for _, n := range c.Nodes() {
 		cpu, err := CPUOf(n.PID)
 		if err != nil {
 			return o, err
 		}
-		o.cpu += cpu
-		v, err := scrape(ctx, n, "sluice_wal_written_bytes_total", "sluice_ingest_block_bytes_total", "sluice_ingest_blocks_total", "sluice_shard_snapshot_written_bytes_total", "sluice_shard_snapshots_total")
+		o.CPU += cpu
+		v, err := Scrape(ctx, n, "sluice_wal_written_bytes_total", "sluice_ingest_block_bytes_total", "sluice_ingest_blocks_total", "sluice_shard_snapshot_written_bytes_total", "sluice_shard_snapshots_total")
 		if err != nil {
 			return o, err
 		}
-		o.logBytes, o.blockBytes, o.blocks = o.logBytes+v[0], o.blockBytes+v[1], o.blocks+v[2]
-		o.snapshotBytes, o.snapshots = o.snapshotBytes+v[3], o.snapshots+v[4]
+		o.LogBytes, o.BlockBytes, o.Blocks = o.LogBytes+v[0], o.BlockBytes+v[1], o.Blocks+v[2]
+		o.SnapshotBytes, o.snapshots = o.SnapshotBytes+v[3], o.snapshots+v[4]
 	}
 	return o, nil
 }
 
-// scrape reads metrics of a node that have no labels.
-func scrape(ctx context.Context, n *devcluster.Node, names ...string) ([]float64, error) {
+// Scrape reads metrics of a node that have no labels.
+func Scrape(ctx context.Context, n *devcluster.Node, names ...string) ([]float64, error) {
 	cl, err := n.Client()
 	if err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func CPUOf(pid int) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
-// cpuParts reads user and system time of a process (proc(5), fields 14 and 15).
-func cpuParts(pid int) (user, system time.Duration, err error) {
+// CPUParts reads user and system time of a process (proc(5), fields 14 and 15).
+func CPUParts(pid int) (user, system time.Duration, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, 0, fmt.Errorf("read CPU time: %w", err)
@@ -114,37 +114,37 @@ func diskBytesWritten(path string) float64 {
 	return sectors * sectorBytes
 }
 
-// profiled is where the CPU time of all nodes went, as shares of the whole.
-type profiled struct {
-	stages map[string]float64
-	err    error
+// Profiled is where the CPU time of all nodes went, as shares of the whole.
+type Profiled struct {
+	Stages map[string]float64
+	Err    error
 }
 
-func profileAll(ctx context.Context, c *devcluster.Cluster, d time.Duration) chan profiled {
-	out := make(chan profiled, 1)
+func ProfileAll(ctx context.Context, c *devcluster.Cluster, d time.Duration) chan Profiled {
+	out := make(chan Profiled, 1)
 	go func() {
 		var mu sync.Mutex
 		var wg sync.WaitGroup
-		p := profiled{stages: map[string]float64{}}
+		p := Profiled{Stages: map[string]float64{}}
 		for _, n := range c.Nodes() {
 			wg.Go(func() {
 				prof, err := fetchProfile(ctx, n.Debug, d)
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
-					p.err = fmt.Errorf("profile %s: %w", n.ID, err)
+					p.Err = fmt.Errorf("profile %s: %w", n.ID, err)
 					return
 				}
-				addStages(p.stages, prof)
+				addStages(p.Stages, prof)
 			})
 		}
 		wg.Wait()
 		total := 0.0
-		for _, v := range p.stages {
+		for _, v := range p.Stages {
 			total += v
 		}
-		for s := range p.stages {
-			p.stages[s] /= max(total, 1)
+		for s := range p.Stages {
+			p.Stages[s] /= max(total, 1)
 		}
 		out <- p
 	}()
@@ -180,7 +180,7 @@ func fetchProfile(ctx context.Context, addr string, d time.Duration) (*profile.P
 const stageFlush = "flush (decode, sort, segments)"
 
 // The stages of a message, in its order.
-var stageOrder = []string{
+var StageOrder = []string{
 	"broker (sockets, MQTT)", "parse", "gather and encode block", "transport", "raft", "log (write, fsync)",
 	"apply (dedup, state)", "detectors", stageFlush, "runtime (GC, scheduler)", "other",
 }

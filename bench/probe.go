@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"strings"
 	"sync"
 	"time"
 
@@ -69,12 +66,12 @@ func (p *Probed) WriteLines(w io.Writer) (err error) {
 // Report is the result for people.
 func (p *Probed) Report() *report.Report {
 	r := &report.Report{Title: "Probe", Summary: "Acknowledgement latency of a running cluster at a steady message rate.", Checks: report.Checks{p.answered}}
-	addSeconds(r, "Acknowledgement latency", p.timeline.Seconds())
+	AddSeconds(r, "Acknowledgement latency", p.timeline.Seconds())
 	return r
 }
 
-// addSeconds adds latencies as a plot and as a table.
-func addSeconds(r *report.Report, title string, seconds []Second, marks ...report.Mark) {
+// AddSeconds adds latencies as a plot and as a table.
+func AddSeconds(r *report.Report, title string, seconds []Second, marks ...report.Mark) {
 	lines := []report.Series{{Name: "p50"}, {Name: "p99"}}
 	r.Add(&report.Lines{Title: title, X: "seconds", Y: "latency, ms", Log: true, Series: lines, Marks: marks})
 	t := r.Table(title+", per second", ">s", ">acked", ">p50 ms", ">p99 ms", ">max ms")
@@ -98,7 +95,7 @@ func (b *Timeline) Seconds() (out []Second) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, h := range b.hists {
-		out = append(out, Second{At: float64(i), Acked: int(h.TotalCount()), P50: quantile(h, 50), P99: quantile(h, 99), Max: quantile(h, 100)})
+		out = append(out, Second{At: float64(i), Acked: int(h.TotalCount()), P50: Quantile(h, 50), P99: Quantile(h, 99), Max: Quantile(h, 100)})
 	}
 	return out
 }
@@ -109,27 +106,17 @@ func (b *Timeline) Add(d time.Duration) {
 	defer b.mu.Unlock()
 	n := int(time.Since(b.Began) / time.Second)
 	for len(b.hists) <= n {
-		b.hists = append(b.hists, hdrhistogram.New(1, latencyMaxMicros, 2))
+		b.hists = append(b.hists, hdrhistogram.New(1, LatencyMaxMicros, 2))
 	}
 	// A value beyond the histogram's end is recorded at its end.
-	_ = b.hists[n].RecordValue(min(d.Microseconds(), latencyMaxMicros))
+	_ = b.hists[n].RecordValue(min(d.Microseconds(), LatencyMaxMicros))
 }
 
-// runProbe runs the probe as a child process.
-func runProbe(ctx context.Context, binary string, p Probe) ([]ProbeSecond, error) {
-	cmd := exec.CommandContext(ctx, binary, "bench", "probe", "--addr", strings.Join(p.Addr, ","), "--rate", fmt.Sprint(p.Rate), "--duration", p.Duration.String(), "--seed", fmt.Sprint(p.Seed))
-	cmd.Stderr = os.Stderr
-	b, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("run the probe: %w", err)
-	}
-	var out []ProbeSecond
-	for dec := json.NewDecoder(strings.NewReader(string(b))); dec.More(); {
-		var s ProbeSecond
-		if err := dec.Decode(&s); err != nil {
-			return nil, fmt.Errorf("read probe output: %w", err)
-		}
-		out = append(out, s)
-	}
-	return out, nil
+// Second is the latency of telemetry that was acknowledged in one second.
+type Second struct {
+	At    float64 `json:"at_s"` // its begin, from the kill
+	Acked int     `json:"acknowledged"`
+	P50   float64 `json:"p50_ms"`
+	P99   float64 `json:"p99_ms"`
+	Max   float64 `json:"max_ms"`
 }

@@ -18,18 +18,18 @@ import (
 	mqttpublisher "github.com/sluice-iot/sluice/internal/protocol/publisher"
 )
 
-// publisher is a minimal MQTT 3.1.1 connection: it frames QoS 1 publishes and
+// Publisher is a minimal MQTT 3.1.1 connection: it frames QoS 1 publishes and
 // reads acks, many of each per system call, so that the generator costs little
 // beside what it measures.
-type publisher struct {
+type Publisher struct {
 	net.Conn
-	r       *bufio.Reader
+	Reader  *bufio.Reader
 	lastAck time.Time
 }
 
-const dialMax = 10 * time.Second
+const DialMax = 10 * time.Second
 
-func dial(ctx context.Context, addr, client string) (*publisher, error) {
+func Dial(ctx context.Context, addr, client string) (*Publisher, error) {
 	return Login{}.dial(ctx, addr, client)
 }
 
@@ -37,14 +37,14 @@ func (l Login) open(ctx context.Context, d *net.Dialer, addr string) (net.Conn, 
 	return mqttpublisher.Login(l).Dial(ctx, d, addr)
 }
 
-func (l Login) dial(ctx context.Context, addr, client string) (*publisher, error) {
-	d := net.Dialer{Timeout: dialMax}
+func (l Login) dial(ctx context.Context, addr, client string) (*Publisher, error) {
+	d := net.Dialer{Timeout: DialMax}
 	nc, err := l.open(ctx, &d, addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	p := &publisher{Conn: nc, r: bufio.NewReaderSize(nc, 4096)}
-	deadline := time.Now().Add(dialMax)
+	p := &Publisher{Conn: nc, Reader: bufio.NewReaderSize(nc, 4096)}
+	deadline := time.Now().Add(DialMax)
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
 		deadline = d
 	}
@@ -58,12 +58,12 @@ func (l Login) dial(ctx context.Context, addr, client string) (*publisher, error
 	return p, nc.SetDeadline(time.Time{})
 }
 
-func (p *publisher) close() { _ = p.Close() } // the broker has answered all that matters
+func (p *Publisher) Stop() { _ = p.Close() } // the broker has answered all that matters
 
-// readAck waits for the next PUBACK and returns its packet id.
-func (p *publisher) readAck() (uint16, error) {
+// ReadAck waits for the next PUBACK and returns its packet id.
+func (p *Publisher) ReadAck() (uint16, error) {
 	var b [mqtt.PubackBytes]byte
-	if _, err := io.ReadFull(p.r, b[:]); err != nil {
+	if _, err := io.ReadFull(p.Reader, b[:]); err != nil {
 		return 0, err
 	}
 	id, ok := mqtt.ParsePuback(b[:])
@@ -76,7 +76,7 @@ func (p *publisher) readAck() (uint16, error) {
 // runner drives one connection.
 type runner struct {
 	load             *Load
-	conn             *publisher
+	conn             *Publisher
 	index            int
 	start            time.Time
 	hist             *hdrhistogram.Histogram
@@ -95,7 +95,7 @@ type sent struct {
 
 func (r *runner) run(ctx context.Context) error {
 	r.sent = make([]sent, r.load.Window)
-	stop := context.AfterFunc(ctx, func() { r.conn.close() })
+	stop := context.AfterFunc(ctx, func() { r.conn.Stop() })
 	defer stop()
 	var err error
 	if r.load.Rate > 0 {
@@ -137,12 +137,12 @@ func (r *runner) closed() error {
 // acks waits for one ack and takes what else has arrived already.
 func (r *runner) acks() error {
 	for {
-		id, err := r.conn.readAck()
+		id, err := r.conn.ReadAck()
 		if err != nil {
 			return err
 		}
 		r.settle(id)
-		if r.conn.r.Buffered() < 4 {
+		if r.conn.Reader.Buffered() < 4 {
 			return nil
 		}
 	}
@@ -154,7 +154,7 @@ func (r *runner) settle(id uint16) {
 	r.conn.lastAck = now
 	r.acked++
 	// A value beyond the histogram's end is recorded at its end.
-	_ = r.hist.RecordValue(min(now.Sub(s.at).Microseconds(), latencyMaxMicros))
+	_ = r.hist.RecordValue(min(now.Sub(s.at).Microseconds(), LatencyMaxMicros))
 	if r.load.Latency != nil {
 		r.load.Latency(now.Sub(s.at))
 	}
@@ -166,7 +166,7 @@ func (r *runner) settle(id uint16) {
 	}
 }
 
-// open sends at the intended times whatever the acks do; latency counts from
+// Open sends at the intended times whatever the acks do; latency counts from
 // the intended time, so that a stall is not hidden by the sender's own wait.
 func (r *runner) open(ctx context.Context) error {
 	every := time.Duration(float64(time.Second) * float64(r.load.Connections) / r.load.Rate)
@@ -180,7 +180,7 @@ func (r *runner) open(ctx context.Context) error {
 		defer close(done)
 		for range written {
 			var id uint16
-			if id, reading = r.conn.readAck(); reading != nil {
+			if id, reading = r.conn.ReadAck(); reading != nil {
 				return
 			}
 			r.settle(id)

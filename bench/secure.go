@@ -5,7 +5,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -36,14 +35,14 @@ func (s *Setup) SecureCluster(ctx context.Context, environ ...string) (c *devclu
 	if err := selfSigned(cert, key); err != nil {
 		return nil, nil, nil, err
 	}
-	port, err := devcluster.FreePorts(failoverNodes)
+	port, err := devcluster.FreePorts(ClusterNodes)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	for i := range failoverNodes {
+	for i := range ClusterNodes {
 		addrs = append(addrs, net.JoinHostPort("127.0.0.1", strconv.Itoa(port+i)))
 	}
-	c, end, err := freshCluster(ctx, s.Dir, devcluster.Options{Binary: s.Binary, Nodes: failoverNodes, Shards: s.Shards, Debug: true,
+	c, end, err := FreshCluster(ctx, s.Dir, devcluster.Options{Binary: s.Binary, Nodes: ClusterNodes, Shards: s.Shards, Debug: true,
 		Environ: append([]string{"SLUICE_MQTT_TLS_CERT=" + cert, "SLUICE_MQTT_TLS_KEY=" + key}, environ...),
 		Prefix:  func(i int) []string { return []string{"env", "SLUICE_MQTT_TLS_LISTEN=" + addrs[i]} }})
 	return c, addrs, func() error { return errors.Join(end(), os.RemoveAll(dir)) }, err
@@ -66,14 +65,4 @@ func selfSigned(cert, key string) error {
 	}
 	return errors.Join(os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600),
 		os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}), 0o600))
-}
-
-// speakTLS makes all clients do so, and resume their sessions or not.
-func (c *crowd) speakTLS(resume bool) {
-	for _, m := range c.members {
-		m.secure = &tls.Config{InsecureSkipVerify: true, ServerName: "node"} // the certificate was made a moment ago
-		if resume {
-			m.secure.ClientSessionCache = tls.NewLRUClientSessionCache(1)
-		}
-	}
 }

@@ -18,18 +18,18 @@ type Span struct {
 	Samples int64   `json:"samples"`
 }
 
-// spanOf reads a histogram of microseconds.
-func spanOf(h *hdrhistogram.Histogram) Span {
-	return Span{P50: quantile(h, 50), P99: quantile(h, 99), Most: float64(h.Max()) / 1000, Samples: h.TotalCount()}
+// SpanOf reads a histogram of microseconds.
+func SpanOf(h *hdrhistogram.Histogram) Span {
+	return Span{P50: Quantile(h, 50), P99: Quantile(h, 99), Most: float64(h.Max()) / 1000, Samples: h.TotalCount()}
 }
 
-// quantile of a histogram of microseconds, in milliseconds.
-func quantile(h *hdrhistogram.Histogram, q float64) float64 {
+// Quantile of a histogram of microseconds, in milliseconds.
+func Quantile(h *hdrhistogram.Histogram, q float64) float64 {
 	return float64(h.ValueAtQuantile(q)) / 1000
 }
 
-// spans adds a plot and a table to a report, and returns what puts a span into both.
-func spans(r *report.Report, title string) func(name string, s Span) {
+// SpanTable adds a plot and a table to a report, and returns what puts a span into both.
+func SpanTable(r *report.Report, title string) func(name string, s Span) {
 	bars := &report.Bars{Title: title, Unit: "ms"}
 	r.Add(bars)
 	t := r.Table(title+", ms", "", ">p50", ">p99", ">max", ">samples")
@@ -49,27 +49,27 @@ type Gaps struct {
 	Max   float64 `json:"max_ms"`
 }
 
-func gapsOf(ds []time.Duration) Gaps {
+func GapsOf(ds []time.Duration) Gaps {
 	if len(ds) == 0 {
 		return Gaps{}
 	}
 	slices.Sort(ds)
-	at := func(q float64) float64 { return ms(ds[min(len(ds)-1, int(q*float64(len(ds))))]) }
-	return Gaps{Count: len(ds), P50: at(0.50), P90: at(0.90), P99: at(0.99), Max: ms(ds[len(ds)-1])}
+	at := func(q float64) float64 { return Milliseconds(ds[min(len(ds)-1, int(q*float64(len(ds))))]) }
+	return Gaps{Count: len(ds), P50: at(0.50), P90: at(0.90), P99: at(0.99), Max: Milliseconds(ds[len(ds)-1])}
 }
 
-// gapsTable adds a table for Gaps.row.
-func gapsTable(r *report.Report, title string, loadBefore, loadAfter float64) *report.Table {
+// GapsTable adds a table for Gaps.row.
+func GapsTable(r *report.Report, title string, loadBefore, loadAfter float64) *report.Table {
 	t := r.Table(title, "", ">values", ">p50", ">p90", ">p99", ">max")
 	t.Note = fmt.Sprintf("Load average %.1f before, %.1f after.", loadBefore, loadAfter)
 	return t
 }
 
-func (g Gaps) row(t *report.Table, name string) { t.Row(name, g.Count, g.P50, g.P90, g.P99, g.Max) }
+func (g Gaps) Row(t *report.Table, name string) { t.Row(name, g.Count, g.P50, g.P90, g.P99, g.Max) }
 
-func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-func millis(v float64) string { return report.Number(v) + " ms" }
+func FormatMillis(v float64) string { return report.Number(v) + " ms" }
 
 // extend gives each line its next value.
 func extend(lines []report.Series, values ...float64) {

@@ -32,7 +32,7 @@ type Survivor struct {
 	OnAck func(latency time.Duration)
 
 	mu     sync.Mutex
-	conn   *publisher           // the present connection, if any
+	conn   *Publisher           // the present connection, if any
 	addr   string               // of it
 	sent   uint64               // sequence numbers below it were sent at least once
 	acked  map[uint64]bool      // ... and these acknowledged
@@ -42,8 +42,8 @@ type Survivor struct {
 	last   time.Time
 }
 
-// gapMin is what counts as an interruption.
-const gapMin = 100 * time.Millisecond
+// GapMin is what counts as an interruption.
+const GapMin = 100 * time.Millisecond
 
 // redialPause keeps a client whose every address refuses from spinning.
 const redialPause = 20 * time.Millisecond
@@ -78,10 +78,10 @@ func (s *Survivor) connected(ctx, end context.Context, addr string, open []uint6
 	if err != nil {
 		return open
 	}
-	defer p.close()
+	defer p.Stop()
 	s.hold(p, addr)
 	defer s.hold(nil, "")
-	stop := context.AfterFunc(end, p.close)
+	stop := context.AfterFunc(end, p.Stop)
 	defer stop()
 	ids := map[uint16]uint64{}
 	send := func(seq uint64, dup bool) error {
@@ -122,7 +122,7 @@ func (s *Survivor) connected(ctx, end context.Context, addr string, open []uint6
 				return open
 			}
 		}
-		id, err := p.readAck()
+		id, err := p.ReadAck()
 		if err != nil {
 			return open
 		}
@@ -141,13 +141,13 @@ func (s *Survivor) connected(ctx, end context.Context, addr string, open []uint6
 	}
 }
 
-func (s *Survivor) dial(ctx context.Context, addr string) (*publisher, error) {
+func (s *Survivor) dial(ctx context.Context, addr string) (*Publisher, error) {
 	if s.Patience > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.Patience)
 		defer cancel()
 	}
-	return dial(ctx, addr, s.Device)
+	return Dial(ctx, addr, s.Device)
 }
 
 func (s *Survivor) message(seq uint64) []byte {
@@ -161,7 +161,7 @@ func (s *Survivor) message(seq uint64) []byte {
 // sequence number.
 const sensorNoTime = "sequence"
 
-func (s *Survivor) hold(p *publisher, addr string) {
+func (s *Survivor) hold(p *Publisher, addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conn, s.addr = p, addr
@@ -179,7 +179,7 @@ func (s *Survivor) Switch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn != nil {
-		s.conn.close()
+		s.conn.Stop()
 	}
 }
 
@@ -197,7 +197,7 @@ func (s *Survivor) ack(seq uint64) {
 	s.acked[seq], s.latest = true, seq
 	latency := now.Sub(s.since[seq])
 	delete(s.since, seq)
-	if gap := now.Sub(s.last); gap >= gapMin {
+	if gap := now.Sub(s.last); gap >= GapMin {
 		s.gaps = append(s.gaps, gap)
 	}
 	s.last = now

@@ -42,7 +42,7 @@ func (t Tally) Ledger(ctx context.Context, c *devcluster.Cluster) report.Check {
 		if err != nil {
 			check.Passed, check.Detail = false, err.Error()
 		}
-		if check.Passed || time.Now().After(end) || retry.Sleep(ctx, drainLook) != nil {
+		if check.Passed || time.Now().After(end) || retry.Sleep(ctx, DrainPollInterval) != nil {
 			return check
 		}
 	}
@@ -83,8 +83,8 @@ func ReadBack(ctx context.Context, c *devcluster.Cluster, runs []*Result) report
 	return readBack(ctx, c, want)
 }
 
-// judgeRuns is all checks of a cluster that has had these runs and nothing else.
-func judgeRuns(ctx context.Context, c *devcluster.Cluster, runs ...*Result) report.Checks {
+// JudgeRuns is all checks of a cluster that has had these runs and nothing else.
+func JudgeRuns(ctx context.Context, c *devcluster.Cluster, runs ...*Result) report.Checks {
 	var t Tally
 	for _, r := range runs {
 		t.Add(r)
@@ -92,8 +92,8 @@ func judgeRuns(ctx context.Context, c *devcluster.Cluster, runs ...*Result) repo
 	return report.Checks{t.Answered(), t.Ledger(ctx, c), ReadBack(ctx, c, runs)}
 }
 
-// judgeHistories is the same for clients that keep a history.
-func judgeHistories(ctx context.Context, c *devcluster.Cluster, histories []History) report.Checks {
+// JudgeHistories is the same for clients that keep a history.
+func JudgeHistories(ctx context.Context, c *devcluster.Cluster, histories []History) report.Checks {
 	var t Tally
 	want := map[string]sums{}
 	for _, h := range histories {
@@ -103,15 +103,6 @@ func judgeHistories(ctx context.Context, c *devcluster.Cluster, histories []Hist
 		}
 	}
 	return report.Checks{t.Answered(), t.Ledger(ctx, c), readBack(ctx, c, want)}
-}
-
-// judgeAwake sends a few messages through every node of a cluster that has had none: its figures count only if it works.
-func (s *Setup) judgeAwake(ctx context.Context, c *devcluster.Cluster) (report.Checks, error) {
-	res, err := Run(ctx, Load{Addrs: addrs(c), Connections: len(c.Nodes()), Window: 16, Devices: 16, Most: 64, Duration: time.Minute, Seed: s.Seed})
-	if err != nil {
-		return nil, fmt.Errorf("publish after the measurement: %w", err)
-	}
-	return judgeRuns(ctx, c, res), nil
 }
 
 func readBack(ctx context.Context, c *devcluster.Cluster, devices map[string]sums) report.Check {
@@ -157,7 +148,7 @@ type sum struct {
 // addSums adds what was acknowledged, by device. A connection's acks come in order.
 func (r *Result) addSums(devices map[string]sums) {
 	l := &r.load
-	for conn, acked := range r.acked {
+	for conn, acked := range r.AckedByConnection {
 		for first := range min(uint64(l.Devices), acked) {
 			s := sums{}
 			devices[l.device(conn, int(first))] = s
@@ -181,7 +172,7 @@ func (s sums) add(seq uint64, at time.Time) {
 }
 
 // sensors are those of a message, in the order of values.
-var sensors = [readingsPerMessage]string{"temperature", "humidity", "pressure", "battery"}
+var sensors = [ReadingsPerMessage]string{"temperature", "humidity", "pressure", "battery"}
 
 func readSums(ctx context.Context, cl *client.Client, device string) (sums, error) {
 	out := sums{}
@@ -210,3 +201,8 @@ func (s sums) differ(got sums) error {
 	}
 	return nil
 }
+
+// DrainPollInterval is how often it is looked whether a backlog has gone.
+const DrainPollInterval = 250 * time.Millisecond
+
+const ReadingsPerMessage = 4

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/compare"
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/bench/scenarios"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 )
 
@@ -23,45 +23,24 @@ func TestBenchOutageFindsEveryRowOnce(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, "bench", "outage", "--json", "--database", server.Database(t),
-		"--for", "4s", "--steady", "2s", "--rate", "200", "--shards", "6", "--data", t.TempDir())
-	out, err := cmd.Output()
+	o, err := scenarios.RunOutage(ctx, scenarios.OutageConfig{
+		Database: server.Database(t),
+		For:      4 * time.Second,
+		Steady:   2 * time.Second,
+		Rate:     200,
+		Setup:    bench.Setup{Binary: binary, Shards: 6, Dir: t.TempDir(), Seed: 1, Progress: t.Output()},
+	})
 	if err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatal(err)
 	}
-	var o bench.Outage
-	if err := json.Unmarshal(out, &o); err != nil {
-		t.Fatalf("%q: %v", out, err)
+	if err := o.Report().Checks.Err(); err != nil {
+		t.Error(err)
 	}
 	if o.Acked == 0 || o.Refused != 0 || o.Missing != 0 || o.Twice != 0 || o.Rows != 4*int64(o.Acked) || len(o.Phases) != 4 {
-		t.Errorf("%s", out)
+		t.Errorf("%+v", o)
 	}
 	if away := o.Phases[1]; o.Backlog.Messages < 100 || o.Backlog.Bytes == 0 || away.CopyRows != 0 || len(away.Memory) != 3 || away.Memory[0].Most == 0 {
 		t.Errorf("of the outage: %+v, %+v", o.Backlog, away)
-	}
-}
-
-// The benchmark of fleets knows every device before it measures, and says what a message costs.
-func TestBenchFleetMeasuresEachSize(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, "bench", "fleet", "--json", "--devices", "50,400", "--duration", "1s", "--shards", "6")
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	var fs bench.Fleets
-	if err := json.Unmarshal(out, &fs); err != nil {
-		t.Fatalf("%q: %v", out, err)
-	}
-	if len(fs) != 2 || fs[0].Devices != 50 || fs[1].Devices != 400 {
-		t.Fatalf("%s", out)
-	}
-	for _, f := range fs {
-		if f.Rate <= 0 || f.CPU <= 0 || f.Block < 1 || f.Memory <= 0 || len(f.Stages) == 0 { // a second of a busy machine has few samples
-			t.Errorf("%+v", f)
-		}
 	}
 }
 

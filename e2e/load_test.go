@@ -73,14 +73,13 @@ func TestLoadToolsReachASecuredCluster(t *testing.T) {
 	for _, tool := range []string{
 		"simulate --devices 1 --interval 100ms --broker ",
 		"bench probe --rate 50 --addr ",
-		"bench overload --connections 1 --window 1 --subscribers 1 --addr ",
 	} {
 		sluice(t, strings.Fields(tool+n.MQTT+login)...)
 	}
 
 	wants(t, "remove", run(0, "bench load remove "+fleet), "removed 43 devices")
 	rest := run(0, "device list") + run(0, "policy list") + run(0, "clients list") + run(0, "retained list #") + run(0, "export")
-	wants(t, "the rest", rest, "sim-00000", "stays-0-0", "bulk-0-0", "tester")
+	wants(t, "the rest", rest, "sim-00000", "stays-0-0", "tester")
 	for line := range strings.Lines(rest) {
 		if strings.Contains(line, "load-") {
 			t.Errorf("left behind: %s", line)

@@ -1,13 +1,12 @@
 package e2e
 
 import (
-	"encoding/json"
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/bench/scenarios"
 	"github.com/sluice-iot/sluice/internal/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
@@ -51,10 +50,19 @@ func TestMergedEntriesAndEarlySnapshotsSurviveTheKillOfAllNodes(t *testing.T) {
 
 func TestBenchScaleSeparatesCrossZoneTraffic(t *testing.T) {
 	t.Parallel()
-	out, err := testcluster.Command(t, "bench", "scale", "--json", "--nodes", "4", "--shards", "1", "--rounds", "1", "--connections", "12", "--rate", "50", "--duration", "1s").Output()
-	var res bench.ScaleResult
-	if err := errors.Join(err, json.Unmarshal(out, &res)); err != nil || len(res.Sizes) != 1 {
-		t.Fatalf("%v: %s", err, out)
+	res, err := scenarios.RunScale(t.Context(), scenarios.ScaleConfig{
+		Nodes:       []int{4},
+		Connections: 12,
+		Rate:        50,
+		Duration:    time.Second,
+		Rounds:      1,
+		Setup:       bench.Setup{Binary: binary, Shards: 1, Seed: 1, Progress: t.Output()},
+	})
+	if err != nil || len(res.Sizes) != 1 {
+		t.Fatalf("%v: %+v", err, res)
+	}
+	if err := res.Report().Checks.Err(); err != nil {
+		t.Error(err)
 	}
 	// Two of the four nodes share a zone.
 	if s := res.Sizes[0]; s.CPU <= 0 || s.EntryMessages <= 0 || s.CrossZoneBytes <= 0 || s.CrossZoneBytes >= s.NodeBytes {

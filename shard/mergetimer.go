@@ -12,7 +12,7 @@ import (
 const (
 	mergeDelayMax = 250 * time.Millisecond // as for the blocks of the receiving node
 	// The delay is a multiple of the time that commits spend in queues: one for each node beyond mergeNodesMin, up to
-	// mergeFactorMax. With three nodes, waiting costs more throughput than merging gains. Tuned with sluice bench scale.
+	// mergeFactorMax. With three nodes, waiting costs more throughput than merging gains. Tuned with sluice-bench scale.
 	mergeNodesMin  = 3
 	mergeFactorMax = 6
 	// Responses wait for this fraction of the delay that queueing adds: about the time to apply the entries of one round.

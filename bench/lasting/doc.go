@@ -4,8 +4,5 @@
 // on. Every alert in an unchanged recording is a false alarm. A fault is found if an alert opens during it that the unchanged
 // recording does not have within three rows.
 //
-// Three detectors are compared: Sluice's, the one that judges single readings only (as a cluster below feature level 13 does),
-// and a baseline of long windows. Besides the faults of the corpus, Generate makes others from a seed.
-//
 // The package owns no goroutine or file.
 package lasting

@@ -23,7 +23,7 @@ const (
 	byHalfMillion = "sluice bench million --interval 20s"
 	byBudget      = "make bench-budget"
 	byCompaction  = "go test -run x -cpu 1 -bench Compact ./store/parquet"
-	byScale       = "sluice bench scale"
+	byScale       = "sluice-bench scale"
 	byConnections = "go test -run x -bench IdleConnection -benchtime 9000x ./broker"
 	byTransport   = "sluice dev --simulate 200 and 0: sluice_mux_sent_bytes_total + 52 x sluice_mux_writes_total"
 	byTimescale   = "TEST_DATABASE_URL=... go test -v -run BytesPerReading ./store/postgres"
@@ -48,20 +48,20 @@ var (
 	cpuApply        = measured(6.2, "us", "CPU to apply a message in a shard with 100,000 devices", "go test -run x -bench ApplyFleet ./shard/machine")
 	cpuCompaction   = measured(424, "ns", "CPU of a reading's first compaction, 5 readings per series and file", byCompaction)
 	cpuRecompaction = measured(153, "ns", "CPU of each further one, 60 readings per series and file", byCompaction)
-	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench idle")
-	cpuConnect      = measured(365, "us", "CPU of all nodes per CONNECT, durable session", "sluice bench connections --all")
+	cpuIdle         = measured(0.18, "cores", "CPU of all nodes with 256 idle shards", "sluice bench compare --systems sluice --loads idle --shards 256")
+	cpuConnect      = measured(365, "us", "CPU of all nodes per CONNECT, durable session", "sluice-bench connections --all")
 	cpuTLSHandshake = measured(1870, "us", "CPU per TLS 1.3 handshake with a client's certificate", "go test -run x -bench TLSConnect -benchtime 300x ./broker")
 )
 
 // Memory.
 var (
-	memoryNode          = measured(144, "MiB", "resident memory of a busy node with 1,000 devices", "sluice bench fleet --devices 1000")
+	memoryNode          = measured(144, "MiB", "resident memory of a busy node with 1,000 devices", "sluice bench million --devices 1000 --direct 50 --interval 100ms --faults none")
 	memoryDevice        = measured(2870, "B", "memory of a device, per replica: two attributes, times in us", byTest)
 	memorySensor        = measured(449, "B", "each further sensor", byTest)
 	memoryWindowReading = measured(1.68, "B", "each further reading in the dedup window", byTest)
 	memoryConnection    = measured(3110, "B", "memory of a connection", byConnections)
 	memoryTLSConnection = measured(8630, "B", "memory of a TLS connection", byConnections)
-	memorySession       = measured(660, "B", "memory of its session, per replica", "sluice bench connections --clients 6000")
+	memorySession       = measured(660, "B", "memory of its session, per replica", "sluice-bench connections --clients 6000")
 )
 
 // The production configuration, less a bare cluster, with 100,000 devices. All of its memory is assumed to grow with the fleet.

@@ -162,5 +162,5 @@ func (p *Plan) warnOfDatabase(add func(when bool, format string, args ...any)) {
 	add(p.Readings*float64(s.BatchWindow) > windowRowsMax*float64(p.Shards),
 		"A batch window ends early at %v rows per shard. Use more shards or a shorter window.", Count(windowRowsMax))
 	add(!s.Columnar && p.Readings > databaseRate,
-		"The database must ingest %v rows per second, %.1f times the measured rate of one connection. Test yours with sluice bench lag.", Count(p.Readings), p.Readings/databaseRate)
+		"The database must ingest %v rows per second, %.1f times the measured rate of one connection. Test yours with sluice-bench lag.", Count(p.Readings), p.Readings/databaseRate)
 }

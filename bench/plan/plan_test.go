@@ -176,7 +176,7 @@ func TestCPUOfTheMeasuredLoadIsWhatWasMeasured(t *testing.T) {
 	}
 }
 
-// The figures are those of sluice bench scale --nodes 9 --duration 25s on the EPYC, with 52 bytes of TCP/IP per write.
+// The figures are those of sluice-bench scale --nodes 9 --duration 25s on the EPYC, with 52 bytes of TCP/IP per write.
 func TestModelAgreesWithTheRunOnNineNodes(t *testing.T) {
 	c := Config{Devices: 3000, Interval: 3000.0 / 17_104, Sensors: 4, Direct: 1, Replicas: 3, Zones: 3}
 	l := layout{nodes: 9, shards: 72, groups: 24, share: 1.0 / 3}

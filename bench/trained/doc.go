@@ -1,8 +1,7 @@
-// Package trained measures trained models for "sluice bench".
+// Package trained measures trained models for sluice-bench.
 //
 //   - [Run] compares the detector of "sluice model train" with a textbook Mahalanobis detector: on the Tennessee Eastman
 //     process, and on real recordings with and without injected faults.
-//   - [RunONNX] compares the ONNX interpreter with recorded results of onnxruntime.
 //   - [LifeExample] runs the remaining-life example in a Python process.
 //
 // The results are deterministic.

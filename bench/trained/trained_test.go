@@ -70,17 +70,3 @@ func TestStuckSensorsOfARealRecordingAreFound(t *testing.T) {
 		t.Errorf("results are %+v, %v", results, err)
 	}
 }
-
-func TestONNXReportCoversEveryModel(t *testing.T) {
-	r, err := RunONNX(t.Context(), "../../internal/model/onnx/testdata/models.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
-	models := 0
-	for _, e := range r.Estimators {
-		models += e.Models
-	}
-	if err := r.Report().Checks.Err(); err != nil || models != r.Models || r.Greatest.Absolute == 0 {
-		t.Errorf("%d of %d models, difference %+v: %v", models, r.Models, r.Greatest, err)
-	}
-}

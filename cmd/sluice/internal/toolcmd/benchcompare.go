@@ -3,12 +3,13 @@ package toolcmd
 import (
 	"context"
 
+	"github.com/sluice-iot/sluice/bench/command"
 	"github.com/sluice-iot/sluice/bench/compare"
 )
 
 type benchCompareCmd struct {
 	compare.Config
-	benchFlags
+	command.Flags
 }
 
 func (benchCompareCmd) Help() string {
@@ -17,5 +18,5 @@ func (benchCompareCmd) Help() string {
 }
 
 func (c *benchCompareCmd) Run(ctx context.Context) error {
-	return runScenario(ctx, c.benchFlags, c.Config, compare.Run)
+	return runScenario(ctx, c.Flags, c.Config, compare.Run)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/sluice-iot/sluice/bench/command"
 	"github.com/sluice-iot/sluice/bench/million"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
@@ -19,7 +20,7 @@ type benchLoadRunCmd struct {
 	million.LoadConfig
 	connect.APIFlags
 	connect.MQTTTLSFlags
-	benchFlags
+	command.Flags
 }
 
 func (c *benchLoadRunCmd) Run(ctx context.Context) (err error) {
@@ -30,18 +31,18 @@ func (c *benchLoadRunCmd) Run(ctx context.Context) (err error) {
 	if target.TLS, err = c.TLSConfig(); err != nil {
 		return err
 	}
-	return runScenario(ctx, c.benchFlags, c.LoadConfig, func(ctx context.Context, cfg million.LoadConfig) (*million.LoadResult, error) {
+	return runScenario(ctx, c.Flags, c.LoadConfig, func(ctx context.Context, cfg million.LoadConfig) (*million.LoadResult, error) {
 		return million.RunLoad(ctx, cfg, target, c.Seed)
 	})
 }
 
 type benchLoadMergeCmd struct {
 	Files []string `arg:"" help:"Output of each generator with --json, or logs that contain it."`
-	benchFlags
+	command.Flags
 }
 
 func (c *benchLoadMergeCmd) Run(ctx context.Context) error {
-	return runScenario(ctx, c.benchFlags, c.Files, func(_ context.Context, files []string) (*million.LoadResult, error) {
+	return runScenario(ctx, c.Flags, c.Files, func(_ context.Context, files []string) (*million.LoadResult, error) {
 		return million.MergeLoad(files)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/sluice-iot/sluice/bench/command"
 	"github.com/sluice-iot/sluice/bench/million"
 )
 
@@ -11,18 +12,18 @@ type benchMillionCmd struct {
 	million.Config
 	Capacity bool   `help:"Search for the highest rate that passes, starting at --interval, then run the faults at 70% of it."`
 	Baseline string `type:"existingfile" placeholder:"PATH" help:"With --capacity: also measure this sluice executable, in alternating trials."`
-	benchFlags
+	command.Flags
 }
 
 func (c *benchMillionCmd) Run(ctx context.Context) error {
-	c.Setup.Seed = c.benchFlags.Seed
+	c.Setup.Seed = c.Flags.Seed
 	if c.Capacity {
-		return runScenario(ctx, c.benchFlags, c.Config, func(ctx context.Context, cfg million.Config) (*million.CapacityResult, error) {
+		return runScenario(ctx, c.Flags, c.Config, func(ctx context.Context, cfg million.Config) (*million.CapacityResult, error) {
 			return million.FindCapacity(ctx, cfg, c.Baseline)
 		})
 	}
 	if c.Baseline != "" {
 		return errors.New("--baseline requires --capacity")
 	}
-	return runScenario(ctx, c.benchFlags, c.Config, million.Run)
+	return runScenario(ctx, c.Flags, c.Config, million.Run)
 }

@@ -7,12 +7,13 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/sluice-iot/sluice/bench/command"
 	"github.com/sluice-iot/sluice/bench/plan"
 )
 
 type benchPlanCmd struct {
-	Plan   plan.Config `embed:""`
-	Output benchFlags  `embed:""`
+	Plan   plan.Config   `embed:""`
+	Output command.Flags `embed:""`
 }
 
 // AfterApply rejects the flags that a fleet file would override.

@@ -1,3 +1,3 @@
 // Package reference compares an ONNX interpreter with the results of onnxruntime that ../testdata/generate.py has recorded.
-// The interpreter's tests and "sluice bench onnx" use it.
+// The tests of the interpreter and of model serving use it.
 package reference
