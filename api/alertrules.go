@@ -10,22 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// AlertRules is an optional extension of Fleet, for /api/v1/rules. Its methods return ErrNotFound for an unknown rule, and
-// ErrInvalid for an invalid one.
-type AlertRules interface {
-	// ListRules lists all rules by name.
-	ListRules(context.Context) ([]v1.Rule, error)
-	// RuleDefinitions is AlertRules without the state, for which every shard examines its devices.
-	RuleDefinitions(context.Context) []v1.Rule
-	AlertRule(ctx context.Context, name string) (v1.Rule, error)
-	// SetRule returns when every shard evaluates the rule.
-	SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error)
-	// TestRule evaluates a rule on stored readings.
-	TestRule(context.Context, v1.RuleTestRequest) (v1.Backtest, error)
-	// UnevaluatedDevices lists devices by ID.
-	UnevaluatedDevices(context.Context, UnevaluatedQuery) ([]v1.UnevaluatedDevice, error)
-}
-
 // UnevaluatedQuery selects devices for which a rule cannot be evaluated.
 type UnevaluatedQuery struct {
 	Rule   string
@@ -36,8 +20,8 @@ type UnevaluatedQuery struct {
 
 const rulesPath = "/api/v1/rules"
 
-func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
-	rules = scopedRules{rules}
+func (s *Server) alertRuleRoutes(f Fleet) {
+	rules := scopedRules{f}
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
@@ -60,7 +44,7 @@ func (s *Server) alertRuleRoutes(f Fleet, rules AlertRules) {
 	s.unevaluatedRoute(rules)
 }
 
-func (s *Server) unevaluatedRoute(rules AlertRules) {
+func (s *Server) unevaluatedRoute(rules Fleet) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "unevaluated-devices", Method: http.MethodGet, Path: rulesPath + "/{name}/unevaluated",
 		Summary: "List the devices for which a rule cannot be evaluated, by id", DefaultStatus: http.StatusOK,

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -18,24 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// AlertEnds is an optional interface of a Watch. It ends alerts without a recovery.
-type AlertEnds interface {
-	// SetEndAfter sets the time for which a critical anomaly must be steady to end; 0 is never. ErrInvalid for a time that is out of range.
-	SetEndAfter(ctx context.Context, after time.Duration) error
-	// MarkNormal is Watch.Normal for many alerts. With undo, it unmutes their rules instead. It reports for each alert whether
-	// that was possible. After an error some alerts may have changed; a retry is harmless.
-	MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error)
-}
-
 // normalPage bounds the alerts of one log entry, each of which changes the detectors of its device.
 const normalPage = 1000
-
-func (s *Server) alertEnds() (AlertEnds, error) {
-	if ends := s.backend.Abilities.AlertEnds; ends != nil {
-		return ends, nil
-	}
-	return nil, newProblem(http.StatusNotImplemented, "this server cannot end alerts without a recovery")
-}
 
 func (s *Server) endAfterRoute() {
 	receiveAt(s, auth.Operator, huma.Operation{
@@ -46,11 +29,7 @@ func (s *Server) endAfterRoute() {
 		if err != nil {
 			return v1.EndAfter{}, err
 		}
-		ends, err := s.alertEnds()
-		if err != nil {
-			return v1.EndAfter{}, err
-		}
-		return v1.EndAfter{EndAfter: v1.FormatEndAfter(after)}, ends.SetEndAfter(ctx, after)
+		return v1.EndAfter{EndAfter: v1.FormatEndAfter(after)}, s.backend.Watch.SetEndAfter(ctx, after)
 	})
 }
 
@@ -78,16 +57,12 @@ func (s *Server) markAlertsNormal(ctx context.Context, p *params, req *v1.Normal
 // markNormal returns the IDs of the alerts that it has marked, also after an error.
 func (s *Server) markNormal(ctx context.Context, q alertquery.Query, undo bool) (map[string]bool, error) {
 	marked := map[string]bool{}
-	ends, err := s.alertEnds()
-	if err != nil {
-		return marked, err
-	}
 	for q.Limit = normalPage; ; {
 		page, err := s.backend.Alerts.List(ctx, q)
 		if err != nil {
 			return marked, err
 		}
-		done, err := ends.MarkNormal(ctx, page.Alerts, undo)
+		done, err := s.backend.Watch.MarkNormal(ctx, page.Alerts, undo)
 		if err != nil {
 			return marked, err
 		}

@@ -11,15 +11,9 @@ import (
 // gatewaysNamed bounds the IDs in a refusal.
 const gatewaysNamed = 20
 
-// SiteTrust is an optional extension of Sites.
-type SiteTrust interface {
-	// Untrusting returns the gateways that have not been sent the new CA of a rotation.
-	Untrusting(context.Context) ([]string, error)
-}
-
 // checkGateways refuses to switch the CA while that would lock gateways out.
 func (s *Server) checkGateways(ctx context.Context, req *v1.ReplacementRequest) error {
-	sites := s.backend.Abilities.SiteTrust
+	sites := s.backend.Sites
 	if sites == nil || req.Step != "switch" || req.Force {
 		return nil
 	}

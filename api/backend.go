@@ -19,8 +19,8 @@ import (
 )
 
 // Backend is what the server asks. All parts are cluster-wide: the
-// implementation finds the leaders of shards and asks other nodes. Every part
-// but Guard, Audit, AuditLog, Tokens, Authority, Credentials, Logins, Clients, Retained, Mappings, Policies, Logs, Database and Gatherer is required. All methods are called from many goroutines.
+// implementation finds the leaders of shards and asks other nodes. A part
+// is required unless its comment allows nil. All methods are called from many goroutines.
 type Backend struct {
 	Ingest      Ingestor
 	Cluster     Cluster
@@ -78,8 +78,8 @@ type Backend struct {
 	Resizer Resizer // nil: the number of shards stays
 	Pause   Pause   // the same
 
-	Feed    Feed           // nil: there is none
-	Exports export.Cluster // nil: an export queries each device
+	Feed    Feed // nil: there is none
+	Exports export.Cluster
 
 	Jobs     Jobs     // nil: there are none
 	Firmware Firmware // nil: there is none
@@ -102,7 +102,7 @@ type Backend struct {
 	PromQL        engine.Cluster // nil: the Prometheus API is not available
 	Notifications Notifications  // nil: there are no receivers, silences or acknowledgements
 
-	Buckets aggregate.Cluster // nil: buckets are computed from Reader, device by device
+	Buckets aggregate.Cluster
 
 	Corrections Corrections // nil: readings cannot be deleted by range
 	Migration   Migration   // nil: the store cannot be migrated
@@ -112,8 +112,6 @@ type Backend struct {
 	TagTracker *devicetag.Tracker // applies the device tags on this node; may be nil
 	Sensors    *sensor.Registry   // may be nil
 	Diagnoses  Diagnoses          // may be nil
-
-	Abilities Abilities
 }
 
 // Ingestor takes messages into the log.
@@ -126,8 +124,10 @@ type Ingestor interface {
 	//
 	// Client is the Idempotency-Key with the line's high bits appended, and
 	// PacketID its low 16 bits, so that equal lines of one request differ; Dup
-	// is set whenever a key was given.
+	// is set whenever a key was given. p may have Decoded instead of a Payload.
 	Publish(p *telemetry.Publish, done func(telemetry.Result))
+	// PublishUnannounced has the contract of Publish, but gives the message to no subscriber.
+	PublishUnannounced(p *telemetry.Publish, done func(telemetry.Result))
 }
 
 // Cluster tells how the cluster is and carries out the operator's acts.
@@ -146,8 +146,7 @@ type Cluster interface {
 	// ErrInvalid for a request that cannot be carried out.
 	Init(ctx context.Context, req v1.InitRequest) error
 	// SetReplicas changes how many copies of every shard are wanted, and returns when that
-	// is recorded; the copies follow. ErrInvalid for a number out of range, ErrConflict
-	// while nodes of an earlier version are registered.
+	// is recorded; the copies follow. ErrInvalid for a number out of range.
 	SetReplicas(ctx context.Context, replicas int) error
 	// Drain begins to move leaders, and replicas where the other nodes can take
 	// them, off a node, and returns when that is recorded; ErrNotFound for a node
@@ -181,6 +180,8 @@ type Reader interface {
 	Device(ctx context.Context, id string) (v1.Device, error)
 	// Anomalies answers newest first, see AnomalyQuery.
 	Anomalies(ctx context.Context, q AnomalyQuery) ([]telemetry.Anomaly, error)
+	// SortedDevices returns devices with their positions, one of which q.After can be. An unknown order is ErrInvalid.
+	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []v1.Device, positions []string, err error)
 }
 
 // DeviceQuery selects devices.
@@ -190,7 +191,7 @@ type DeviceQuery struct {
 	Where string // an expression of device/filter that parses; "" is all
 	Now   int64  // microseconds, what times before now in Where refer to
 
-	Search     string // words that they have as well, see filter.Search; ErrConflict while some node does not know that
+	Search     string // words that they have as well, see filter.Search
 	Registered bool   // with those that have nothing but credentials
 
 	Latest bool     // with their latest readings
@@ -246,6 +247,9 @@ type Quarantine interface {
 	ReplayQuarantine(ctx context.Context, id string, payload []byte) (telemetry.Result, error)
 	// DropQuarantine removes a message for good; ErrNotFound as above.
 	DropQuarantine(ctx context.Context, id string) error
+	// ReplayQuarantined replays up to q.Limit messages, oldest first, beginning after q.After. next is nil if none remains.
+	// After an error, the messages that may not have been stored are still in quarantine.
+	ReplayQuarantined(ctx context.Context, q QuarantineQuery) (result v1.QuarantineReplay, next *Position, err error)
 }
 
 // QuarantineQuery selects quarantined messages by receipt, newest first.

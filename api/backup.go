@@ -35,6 +35,8 @@ type Backups interface {
 	WriteSnapshot(context.Context, transfer.Target, io.Reader) error
 	WriteFirmware(ctx context.Context, backup, sha256 string, size int64, file io.Reader) error
 	FinishRestore(context.Context, *transfer.Finish) (transfer.Started, error)
+	// ReportBackup records a complete backup. An alarm follows unless another is reported within maxAge, or that is 0.
+	ReportBackup(ctx context.Context, maxAge time.Duration) error
 }
 
 const (
@@ -59,7 +61,7 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 		return
 	}
 	note := s.backupNotes()
-	for _, route := range slices.Concat(readingBackups(b), reportingBackups(s.backend.Abilities.BackupReports), restoringBackups(b)) {
+	for _, route := range slices.Concat(readingBackups(b), reportingBackups(b), restoringBackups(b)) {
 		op := huma.Operation{
 			OperationID: route.id, Method: route.method, Path: "/api/v1/" + route.path, Summary: route.summary,
 			Description: "Used by `sluice backup`. See backup/FORMAT.md for the body formats.",
@@ -164,21 +166,12 @@ func readingBackups(b Backups) []backupRoute {
 	}
 }
 
-// BackupReports is an optional extension of Backups.
-type BackupReports interface {
-	// ReportBackup records a complete backup. An alarm follows unless another is reported within maxAge, or that is 0.
-	ReportBackup(ctx context.Context, maxAge time.Duration) error
-}
-
-func reportingBackups(reports BackupReports) []backupRoute {
-	if reports == nil {
-		return nil
-	}
+func reportingBackups(b Backups) []backupRoute {
 	return []backupRoute{
 		{"backup-report", http.MethodPut, "backup/latest", "Report a complete backup", []string{"max_age_seconds"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, p.unsigned("max_age_seconds", p.query.Get("max_age_seconds"), 32), func(seconds uint64) (any, error) {
-					return struct{}{}, reports.ReportBackup(r.Context(), time.Duration(seconds)*time.Second)
+					return struct{}{}, b.ReportBackup(r.Context(), time.Duration(seconds)*time.Second)
 				})
 			}},
 	}

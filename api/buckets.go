@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,9 +12,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
 const (
@@ -135,9 +132,6 @@ func (s *Server) getBuckets(w http.ResponseWriter, r *http.Request, p *params) e
 
 func (s *Server) answerBuckets(w http.ResponseWriter, r *http.Request, p *params, q *bucketsQuery) error {
 	ctx, asCSV := r.Context(), p.wantsCSV(r.Header)
-	if p.query.Has("offset") && !s.backend.Sensors.Enabled() {
-		p.problem("offset is not available yet: %s", feature.Remedy)
-	}
 	release, err := s.beginRead(ctx, p, q.device)
 	if err != nil {
 		return err
@@ -182,20 +176,9 @@ func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggrega
 	defer memory.Close()
 	bounded, cancel := context.WithTimeout(ctx, bucketsTimeout)
 	defer cancel()
-	q.Declared = s.backend.Sensors.ForAggregates(q.Sensors)
-	q.Version11 = s.backend.Sensors.Enabled()
-	if !q.Version11 {
-		q.Sensors = scan.WithTags(q.Sensors).Names
-	} else if !q.Grouped {
-		q.Sensors = s.seriesSelectors(q.Sensors)
-	}
-	page, err := aggregate.Page{}, errors.ErrUnsupported
-	if s.backend.Buckets != nil {
-		page, err = aggregate.Run(bounded, s.backend.Buckets, q, memory)
-	}
-	if errors.Is(err, errors.ErrUnsupported) {
-		page, err = aggregate.Run(bounded, readerShard{s.backend.Reader, memory}, q, memory)
-	}
+	q.Declared = s.backend.Sensors.For(q.Sensors)
+	q.Version11 = true
+	page, err := aggregate.Run(bounded, s.backend.Buckets, q, memory)
 	switch {
 	case aggregate.IsRefusal(err):
 		err = invalid("%v", err)
@@ -203,21 +186,6 @@ func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggrega
 		err = invalid("the query timed out after %v: use a longer step, a shorter time range or fewer devices", bucketsTimeout)
 	}
 	return page, err
-}
-
-// seriesSelectors excludes the tagged series of names if the cluster keeps exact sensor names.
-func (s *Server) seriesSelectors(names []string) (selectors []string) {
-	if !s.backend.Sensors.Meanings().ExactSensorNames {
-		return names
-	}
-	for _, name := range names {
-		if !strings.Contains(name, "{") {
-			name += scan.NoTags
-		}
-		selectors = append(selectors, name)
-	}
-	slices.Sort(selectors)
-	return selectors
 }
 
 // sendRows answers with a page of rows, written by csv or by json.

@@ -8,7 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/store"
 )
 
-// cursor resumes after a row. Plain queries have the cursors of earlier releases, so that any node can continue them.
+// cursor resumes after a row.
 func (q *bucketsQuery) cursor(last *aggregate.Position) string {
 	if !q.Plain() {
 		return sealCursor(cursorDerived, q.scope, wire.AppendString(wire.AppendString(wire.AppendInt(nil, last.Start), last.Sensor), last.Owner))

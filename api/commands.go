@@ -26,24 +26,11 @@ type Commands interface {
 	// SendAll returns the devices that the set selects, and the outcome of each.
 	SendAll(ctx context.Context, spec *commands.Spec, timeout time.Duration, set targets.Set) ([]string, []commands.Outcome, error)
 	List(ctx context.Context, q commands.Selection) ([]*commands.Command, error)
-	Count(ctx context.Context, id string) (commands.Counts, error)
 	// Cancel returns the command as it is afterwards, nil if there is none.
 	Cancel(ctx context.Context, device, id string, force bool) (*commands.Command, error)
 	CancelAll(ctx context.Context, id string, force bool) error
-}
-
-// FinalCounter is Commands of which some end as delivered.
-type FinalCounter interface {
-	// CountFinal is Count, and also returns the number of those.
+	// CountFinal counts the commands of an ID by status, and also returns the number that have ended as delivered.
 	CountFinal(ctx context.Context, id string) (commands.Counts, int, error)
-}
-
-func (s *Server) countCommands(ctx context.Context, id string) (counts commands.Counts, final int, err error) {
-	if counter := s.backend.Abilities.FinalCounter; counter != nil {
-		return counter.CountFinal(ctx, id)
-	}
-	counts, err = s.backend.Commands.Count(ctx, id)
-	return counts, 0, err
 }
 
 // Limits of the routes of commands.
@@ -288,7 +275,7 @@ func (s *Server) awaitCommand(ctx context.Context, device, id string, wait time.
 
 func (s *Server) awaitFleetCommand(ctx context.Context, id string, wait time.Duration) (out v1.FleetCommand, err error) {
 	err = s.poll(ctx, wait, func() (bool, error) {
-		counts, final, err := s.countCommands(ctx, id)
+		counts, final, err := s.backend.Commands.CountFinal(ctx, id)
 		out = describeFleetCommand(id, &counts)
 		out.Open -= final
 		return out.Open == 0, err

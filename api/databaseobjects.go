@@ -10,23 +10,16 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// DatabaseObjects is an optional part of Database, for the objects that users have added to it.
-type DatabaseObjects interface {
-	// DeletionEffects describes the objects that a deletion of data changes, or that block it.
-	DeletionEffects(context.Context) ([]string, error)
-}
-
 func (s *Server) deletionEffectsRoute() {
 	register(s, auth.Operator, huma.Operation{
 		OperationID: "deletion-effects", Method: http.MethodGet, Path: "/api/v1/store/deletion-effects", DefaultStatus: http.StatusOK,
 		Summary: "List the aggregates, views and foreign keys of users that a deletion of data affects",
 	}, func(ctx context.Context, _ *params) (v1.DeletionEffects, error) {
 		out := v1.DeletionEffects{Warnings: []string{}}
-		objects := s.backend.Abilities.DatabaseObjects
-		if objects == nil {
+		if s.backend.Database == nil {
 			return out, nil
 		}
-		effects, err := objects.DeletionEffects(ctx)
+		effects, err := s.backend.Database.DeletionEffects(ctx)
 		out.Warnings = append(out.Warnings, effects...)
 		return out, err
 	})

@@ -27,6 +27,8 @@ type Database interface {
 	ReplayDeadLetter(ctx context.Context, id int64) error
 	// DropDeadLetter removes a letter and the row with it; ErrNotFound as above.
 	DropDeadLetter(ctx context.Context, id int64) error
+	// DeletionEffects describes the objects of users that a deletion of data changes, or that block it.
+	DeletionEffects(context.Context) ([]string, error)
 }
 
 // Losses are rows that neither the store nor the log has any more.

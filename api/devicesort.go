@@ -2,18 +2,11 @@ package api
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
-
-// DeviceSorter is implemented by a Reader that can list devices in the order of a health field.
-type DeviceSorter interface {
-	// SortedDevices returns devices with their positions, one of which q.After can be. An unknown order is ErrInvalid.
-	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []v1.Device, positions []string, err error)
-}
 
 func sortParam() *huma.Param {
 	return queryParam("sort", "severity, last_seen, rate, battery or signal, with a leading - for descending order; "+
@@ -21,10 +14,6 @@ func sortParam() *huma.Param {
 }
 
 func (s *Server) listSortedDevices(ctx context.Context, p *params, order string) (list v1.DeviceList, err error) {
-	sorter := s.backend.Abilities.DeviceSorter
-	if sorter == nil {
-		return list, fmt.Errorf("this server cannot sort devices: %w", v1.ErrInvalid)
-	}
 	q := p.search()
 	limit := p.limit(v1.ReadingsLimitDefault) // lower than by ID, because every shard returns a whole page
 	q.Limit = limit + 1
@@ -40,7 +29,7 @@ func (s *Server) listSortedDevices(ctx context.Context, p *params, order string)
 		return list, err
 	}
 	defer release()
-	devices, positions, err := sorter.SortedDevices(ctx, q, order)
+	devices, positions, err := s.backend.Reader.SortedDevices(ctx, q, order)
 	if err != nil {
 		return list, err
 	}

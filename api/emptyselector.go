@@ -43,9 +43,6 @@ func (s *Server) checkEmptySelector(ctx context.Context, effects []v1.SettingEff
 	if groupsOf(ctx) != nil { // its scope refuses the rule, and the effects may name the devices of others
 		return nil
 	}
-	if s.backend.Sensors.Meanings().FewerConfirmations {
-		return nil
-	}
 	var rule struct {
 		Devices *string `json:"devices"`
 	}

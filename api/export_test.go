@@ -43,34 +43,8 @@ func (r exportReader) Readings(ctx context.Context, q store.Query) ([]store.Poin
 	return r.Reader.Readings(ctx, q)
 }
 
-func startExport(t *testing.T, fail func(store.Query) error, change ...func(*api.Backend)) *node {
-	read := func(b *api.Backend) { apitest.SetReader(b, exportReader{b.Reader, fail}) }
-	return start(t, api.Config{}, append([]func(*api.Backend){read}, change...)...)
-}
-
-// withoutStreams is a cluster in which some shards still run e31e947.
-func withoutStreams(b *api.Backend) {
-	b.Buckets = nil
-	b.Exports = nil
-}
-
-func TestUpgradeFallbacksAgreeWithStreams(t *testing.T) {
-	streamed, fallback := startExport(t, nil), startExport(t, nil, withoutStreams)
-	for _, n := range []*node{streamed, fallback} {
-		n.cluster.InsertSeries("d", "s", 1e6, 2.5, "on", 4.0)
-		n.cluster.InsertSeries("e", "s", 1e6, 7.0, 1.0, 9.0)
-	}
-	for _, path := range []string{
-		"export?include=text",
-		"readings?devices=d,e&step=2s",
-		"readings?devices=d,e&step=all&by=sensor&agg=increase,twa,p50",
-		"readings?devices=d,e&step=1s&top=1&fill=previous",
-	} {
-		got, want := fallback.get("/api/v1/"+path), streamed.get("/api/v1/"+path)
-		if got.status != 200 || got.body != want.body {
-			t.Errorf("%s: got %s, want %s", path, got.body, want.body)
-		}
-	}
+func startExport(t *testing.T, fail func(store.Query) error) *node {
+	return start(t, api.Config{}, func(b *api.Backend) { apitest.SetReader(b, exportReader{b.Reader, fail}) })
 }
 
 func TestExportHasAttributesInBothFormats(t *testing.T) {
@@ -95,11 +69,6 @@ func TestExportHasAttributesInBothFormats(t *testing.T) {
 }
 
 func TestExportIsCompleteOrAborted(t *testing.T) {
-	t.Run("streams", func(t *testing.T) { wantCompleteOrAborted(t) })
-	t.Run("upgrade from e31e947", func(t *testing.T) { wantCompleteOrAborted(t, withoutStreams) })
-}
-
-func wantCompleteOrAborted(t *testing.T, change ...func(*api.Backend)) {
 	var failure atomic.Pointer[error] // of the next query that continues a device
 	n := startExport(t, func(q store.Query) error {
 		if q.After != nil || q.From > v1.ReadingsLimitMax/2 {
@@ -108,7 +77,7 @@ func wantCompleteOrAborted(t *testing.T, change ...func(*api.Backend)) {
 			}
 		}
 		return nil
-	}, change...)
+	})
 	total := 0
 	for i := range 40 {
 		points := make([]store.Point, map[int]int{20: v1.ReadingsLimitMax / 16, 21: v1.ReadingsLimitMax + 9000}[i]+i%2)

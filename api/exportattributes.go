@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -65,15 +64,7 @@ func (e *exportScan) eachAttributeName(ctx context.Context, visit func(names []s
 			return err
 		}
 	}
-	if err := e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) }); !errors.Is(err, errors.ErrUnsupported) {
-		return err
-	}
-	return e.devices(ctx, func(page []v1.Device) error {
-		for i := range page {
-			visit(slices.Collect(maps.Keys(page[i].Attributes)), 1)
-		}
-		return nil
-	})
+	return e.read(ctx, func() error { return e.stream.EachAttributeName(ctx, visit) })
 }
 
 // attributeUses weighs attribute names. Each device divides one vote among its attributes, so that a device with many

@@ -28,7 +28,7 @@ type exportScan struct {
 
 // exportReader returns the stream of a selection. The Device, Sensor and paging of the query are ignored.
 func (s *Server) exportReader(sel selection, sensors []string, q *store.Query) export.Reader {
-	readings := scan.Request{Sensors: scan.WithTags(s.seriesSelectors(sensors)), From: q.From, To: q.To, Include: q.Include}
+	readings := scan.Request{Sensors: scan.WithTags(sensors), From: q.From, To: q.To, Include: q.Include}
 	return export.Reader{Cluster: s.backend.Exports, Request: export.Request{IDs: sel.ids, Where: sel.where, Now: sel.now, Readings: readings}}
 }
 
@@ -104,49 +104,10 @@ func (e *exportScan) run(ctx context.Context, write func(*v1.Device, []store.Poi
 			device.ID, device.Attributes = id, attributes
 			return cmp.Or(e.checkClosing(), write(&device, points))
 		})
-		if errors.Is(err, errors.ErrUnsupported) {
-			return e.runByDevice(ctx, write)
-		}
 		if e.stream.Start != start {
 			attempt, deadline = 0, time.Now().Add(exportRetryFor)
 		}
 		if !isUnavailable(err) || time.Now().After(deadline) || !retry.Wait(ctx, retry.Delay(attempt, 100*time.Millisecond, 2*time.Second)) {
-			return err
-		}
-	}
-}
-
-// runByDevice serves while some shards run an earlier release.
-func (e *exportScan) runByDevice(ctx context.Context, write func(*v1.Device, []store.Point) error) error {
-	return e.devices(ctx, func(devices []v1.Device) (err error) {
-		for i := 0; i < len(devices) && err == nil; i++ {
-			if devices[i].ID >= e.stream.Start.Device {
-				err = e.writeDevice(ctx, &devices[i], write)
-			}
-		}
-		return err
-	})
-}
-
-func (e *exportScan) writeDevice(ctx context.Context, d *v1.Device, write func(*v1.Device, []store.Point) error) error {
-	q := e.query
-	if q.Device, q.Limit = d.ID, v1.ReadingsLimitMax; d.ID == e.stream.Start.Device {
-		q.From = e.stream.Start.Time
-	}
-	for {
-		var points []store.Point
-		err := e.read(ctx, func() (err error) {
-			points, err = e.s.sensorReadings(ctx, q, e.sensors)
-			return err
-		})
-		if errors.Is(err, v1.ErrNotFound) { // it has only attributes, or was deleted meanwhile
-			return nil
-		}
-		if err != nil || len(points) == 0 {
-			return err
-		}
-		q.After = new(points[len(points)-1]) // write may label the points
-		if err := write(d, points); err != nil || len(points) < q.Limit {
 			return err
 		}
 	}

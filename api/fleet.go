@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Fleet has the groups, states and health of devices. ErrConflict says that some node is of a version without them.
+// Fleet has the groups, states and health of devices.
 type Fleet interface {
 	// Groups counts the devices, and lists the groups by name.
 	Groups(context.Context) (v1.GroupList, error)
@@ -31,6 +31,23 @@ type Fleet interface {
 	PutHealthRule(ctx context.Context, name string, rule v1.HealthRuleRequest) error
 	// RemoveHealthRule removes one, whose anomalies close; ErrNotFound when there is none.
 	RemoveHealthRule(ctx context.Context, name string) error
+	// SaveRule is Fleet.PutHealthRule with warnings. It returns when every shard evaluates the rule.
+	SaveRule(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error)
+	// Backtest evaluates a rule on stored readings. ErrInvalid reports an invalid rule, or a period that exceeds a limit.
+	Backtest(context.Context, v1.BacktestRequest) (v1.Backtest, error)
+	// ListRules lists all rules by name.
+	ListRules(context.Context) ([]v1.Rule, error)
+	// RuleDefinitions is AlertRules without the state, for which every shard examines its devices.
+	RuleDefinitions(context.Context) []v1.Rule
+	AlertRule(ctx context.Context, name string) (v1.Rule, error)
+	// SetRule returns when every shard evaluates the rule.
+	SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error)
+	// TestRule evaluates a rule on stored readings.
+	TestRule(context.Context, v1.RuleTestRequest) (v1.Backtest, error)
+	// UnevaluatedDevices lists devices by ID.
+	UnevaluatedDevices(context.Context, UnevaluatedQuery) ([]v1.UnevaluatedDevice, error)
+	// ListSensors examines all series of the cluster.
+	ListSensors(context.Context) (v1.SensorList, error)
 }
 
 // idsBodyBytesMax has room for DevicesMax of the longest ids.
@@ -99,6 +116,7 @@ func (s *Server) fleetRoutes() {
 	s.healthRoutes(f)
 	s.healthRuleRoutes(f)
 	s.countRoute(f)
+	s.sensorRoutes(f)
 }
 
 func (s *Server) membersRoute(verb, summary string, member bool) {

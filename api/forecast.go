@@ -82,7 +82,6 @@ func (s *Server) getForecast(ctx context.Context, p *params) (v1.Forecast, error
 		return v1.Forecast{}, err
 	}
 	switch series := interpret.Resolve(sensor, latestNames(d.Latest)); {
-	case s.backend.Sensors.Meanings().ExactNamesInReadings:
 	case len(series) == 1:
 		sensor = series[0]
 	case len(series) > 1:

@@ -21,16 +21,17 @@ type Guard interface {
 	Allow(r *http.Request, need auth.Role) *httpauth.Refusal
 	// Who sends a request, as far as that is known.
 	Who(r *http.Request) auth.Principal
-}
-
-// signatureGuard is a Guard that verifies signatures, which cover the body. It is implemented by *httpauth.Guard.
-type signatureGuard interface {
+	// Require is Allow without the anonymous role: it judges a credential even if the API is open.
+	Require(r *http.Request, need auth.Role) *httpauth.Refusal
+	// Scope returns the limits of the sender's credential, or nil if it has none.
+	Scope(r *http.Request) *auth.Scope
+	// Prepare returns a request whose signature can be verified. A signature covers a body of up to bytesMax.
 	Prepare(r *http.Request, bytesMax int64) *http.Request
 }
 
 // prepared is the request as the Guard needs it. The body of a signed request may be as long as a message or a shadow.
 func (s *Server) prepared(r *http.Request) *http.Request {
-	if g := s.backend.Abilities.SignatureGuard; g != nil {
+	if g := s.backend.Guard; g != nil {
 		return g.Prepare(r, int64(max(s.cfg.MessageBytesMax, shadowBodyBytesMax)))
 	}
 	return r
@@ -56,8 +57,8 @@ func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
 	if need == auth.Operator && namesManagedConsumer(r) {
 		need = auth.Admin
 	}
-	if g := s.backend.Abilities.ScopeGuard; g != nil && g.Scope(r) != nil {
-		return s.scopeRefusal(g, r, need)
+	if s.backend.Guard.Scope(r) != nil {
+		return s.scopeRefusal(r, need)
 	}
 	return s.backend.Guard.Allow(r, need)
 }
@@ -84,11 +85,6 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, pattern string, 
 	writeProblem(w, p)
 }
 
-// strictGuard is a Guard that can judge a credential even if the API is open. It is implemented by *httpauth.Guard.
-type strictGuard interface {
-	Require(r *http.Request, need auth.Role) *httpauth.Refusal
-}
-
 // roleCheck decides about a request on a route for devices, if its sender turns out to be no device.
 type roleCheck struct {
 	s       *Server
@@ -102,8 +98,8 @@ func (s *Server) checkRole(r *http.Request, need auth.Role) roleCheck {
 		if s.backend.Guard == nil {
 			return nil
 		}
-		if g := s.backend.Abilities.ScopeGuard; g != nil && g.Scope(r) != nil {
-			return g.Require(r, need)
+		if s.backend.Guard.Scope(r) != nil {
+			return s.backend.Guard.Require(r, need)
 		}
 		return s.backend.Guard.Allow(r, need)
 	})}
@@ -122,7 +118,7 @@ func (c roleCheck) explain(err error) error {
 		return err
 	}
 	refusal := c.refusal()
-	if g := c.s.backend.Abilities.StrictGuard; g != nil && refusal == nil {
+	if g := c.s.backend.Guard; g != nil && refusal == nil {
 		refusal = g.Require(c.r, c.need)
 	}
 	if refusal == nil {

@@ -62,14 +62,8 @@ func (s *Server) healthRuleRoutes(f Fleet) {
 	c := collection{Server: s, path: path, noun: "health-rule", kind: "rule", role: auth.Operator}
 	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []v1.HealthRule) v1.HealthRuleList { return v1.HealthRuleList{Rules: l} })
 	setRoute(c, "Create or replace a rule", `Its anomalies have the cause "health: NAME".`,
-		func(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error) {
-			return s.saveRule(ctx, f, name, rule)
-		})
-	if rules := s.backend.Abilities.Rules; rules != nil {
-		testRoute(s, "backtest-rule", path+"/backtest", rules.Backtest)
-	}
-	if rules := s.backend.Abilities.AlertRules; rules != nil {
-		s.alertRuleRoutes(f, rules)
-	}
+		f.SaveRule)
+	testRoute(s, "backtest-rule", path+"/backtest", f.Backtest)
+	s.alertRuleRoutes(f)
 	deleteRoute(c, "Delete a rule and close its anomalies", f.RemoveHealthRule)
 }

@@ -21,19 +21,12 @@ const (
 	readBufferBytes = 64 << 10
 )
 
-// DecodedIngestor is an Ingestor that also takes publishes with [telemetry.Publish.Decoded] instead of a payload.
-type DecodedIngestor interface {
-	Ingestor
-	AcceptsDecoded()
-}
-
 func (s *Server) newIngest() *httpingest.Server {
-	decoded := s.backend.Abilities.DecodedIngestor != nil
 	return httpingest.New(httpingest.Config{
 		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: s.cfg.BodyBytesMax, FormBytesMax: controlBodyBytesMax,
 		MessageBytesMax: s.cfg.MessageBytesMax, InflightBytesMax: s.cfg.InflightBytesMax, AnswersBytesMax: answersBytesMax,
 		ReadBufferBytes: readBufferBytes, CommitTimeout: s.cfg.CommitTimeout, ProgressTimeout: s.cfg.ProgressTimeout,
-		DeviceTags: s.backend.TagTracker, AcceptsDecoded: decoded,
+		DeviceTags: s.backend.TagTracker, AcceptsDecoded: true,
 	}, ingestBackend{s}, s.metrics)
 }
 

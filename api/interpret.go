@@ -41,12 +41,6 @@ func latestNames(list []v1.Reading) []string {
 	return names
 }
 
-// resolvesNames reports whether a name can stand for tagged series in latest values and a device's readings.
-func (s *Server) resolvesNames() bool {
-	kept := s.backend.Sensors.Meanings()
-	return !kept.ExactSensorNames && !kept.ExactNamesInReadings
-}
-
 // resolveSensors replaces each name that a device has only with tags by those series.
 func resolveSensors(names, series []string) (resolved []string) {
 	for _, name := range names {
@@ -61,7 +55,7 @@ func resolveSensors(names, series []string) (resolved []string) {
 
 // taggedReadings answers a query that has found nothing with the tagged series that its names stand for.
 func (s *Server) taggedReadings(ctx context.Context, q store.Query, sensors []string) ([]store.Point, error) {
-	if len(sensors) == 0 || !s.resolvesNames() {
+	if len(sensors) == 0 {
 		return nil, nil
 	}
 	d, err := s.backend.Reader.Device(ctx, q.Device)

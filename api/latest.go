@@ -50,7 +50,7 @@ func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) er
 	if err != nil {
 		return err
 	}
-	l := latestOf(devices, sensors, include, s.resolvesNames())
+	l := latestOf(devices, sensors, include)
 	sayUnknown(w, missing)
 	if sel.ids != nil {
 		sayDevices(w, headerWithout, l.without())
@@ -67,13 +67,13 @@ type latestRows struct {
 	meanings map[scan.Ref][]byte
 }
 
-func latestOf(devices []v1.Device, sensors []string, include telemetry.Quality, withTags bool) *latestRows {
+func latestOf(devices []v1.Device, sensors []string, include telemetry.Quality) *latestRows {
 	l := &latestRows{parts: make([]deviceRows[store.Point], len(devices)), meanings: map[scan.Ref][]byte{}}
 	for i := range devices {
 		part := &l.parts[i]
 		part.device = devices[i].ID
 		all, wanted := devices[i].AllLatest(), sensors
-		if withTags && slices.ContainsFunc(all, func(r v1.Reading) bool { return interpret.Base(r.Sensor) != r.Sensor }) {
+		if slices.ContainsFunc(all, func(r v1.Reading) bool { return interpret.Base(r.Sensor) != r.Sensor }) {
 			wanted = resolveSensors(sensors, latestNames(all))
 		}
 		for _, r := range all {

@@ -13,10 +13,12 @@ type Mappings interface {
 	// Mappings lists them by name.
 	Mappings(ctx context.Context) ([]v1.Mapping, error)
 	// PutMapping replaces one, and returns when every node that can be reached reads messages by it.
-	// ErrInvalid says what is wrong with the rules; ErrConflict is for nodes of an earlier version.
+	// ErrInvalid says what is wrong with the rules.
 	PutMapping(ctx context.Context, name, rules string) error
 	// RemoveMapping does the same without it; ErrNotFound when there is none.
 	RemoveMapping(ctx context.Context, name string) error
+	// TestMapping saves nothing. It returns ErrInvalid for invalid rules, and warns of nodes that do not respond.
+	TestMapping(ctx context.Context, req *v1.MappingTestRequest, withPayloads bool) (v1.MappingTest, error)
 }
 
 type mappingList struct {

@@ -15,10 +15,16 @@ import (
 )
 
 // rulesOf is an api.Mappings without a cluster.
-type rulesOf map[string]string
+type rulesOf struct {
+	mappings
+	texts map[string]string
+}
+
+// mappings is embedded under this name, because api.Mappings has a method of its own name.
+type mappings = api.Mappings
 
 func (r rulesOf) Mappings(context.Context) (out []v1.Mapping, err error) {
-	for name, text := range r {
+	for name, text := range r.texts {
 		out = append(out, v1.Mapping{Name: name, Topics: []string{"a/{device}"}, Rules: text})
 	}
 	return out, nil
@@ -28,15 +34,15 @@ func (r rulesOf) PutMapping(_ context.Context, name, rules string) error {
 	if rules == "bad" {
 		return fmt.Errorf("%w: line 1", v1.ErrInvalid)
 	}
-	r[name] = rules
+	r.texts[name] = rules
 	return nil
 }
 
 func (r rulesOf) RemoveMapping(_ context.Context, name string) error {
-	if _, ok := r[name]; !ok {
+	if _, ok := r.texts[name]; !ok {
 		return fmt.Errorf("mapping %s: %w", name, v1.ErrNotFound)
 	}
-	delete(r, name)
+	delete(r.texts, name)
 	return nil
 }
 
@@ -46,7 +52,7 @@ func TestMappingsOverHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	backend := cluster.Backend()
-	backend.Mappings = rulesOf{}
+	backend.Mappings = rulesOf{texts: map[string]string{}}
 	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{Node: "n0"}, backend)
 	if err != nil {
 		t.Fatal(err)

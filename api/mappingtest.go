@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 
@@ -10,12 +9,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 )
-
-// MappingTester is an optional extension of Mappings.
-type MappingTester interface {
-	// TestMapping saves nothing. It returns ErrInvalid for invalid rules, and warns of nodes that do not respond.
-	TestMapping(ctx context.Context, req *v1.MappingTestRequest, withPayloads bool) (v1.MappingTest, error)
-}
 
 // mappingTestRoute is for operators, because they could store the same values by saving the rules.
 func (s *Server) mappingTestRoute(mux *http.ServeMux) {
@@ -28,10 +21,6 @@ func (s *Server) mappingTestRoute(mux *http.ServeMux) {
 }
 
 func (s *Server) testMapping(w http.ResponseWriter, r *http.Request, p *params) error {
-	tester := s.backend.Abilities.MappingTester
-	if tester == nil {
-		return newProblem(http.StatusConflict, "this server keeps no samples of messages")
-	}
 	if err := p.err(); err != nil {
 		return err
 	}
@@ -50,7 +39,7 @@ func (s *Server) testMapping(w http.ResponseWriter, r *http.Request, p *params) 
 		return err
 	}
 	defer release()
-	result, err := tester.TestMapping(r.Context(), &req, s.Who(r).Scope == nil && s.checkRole(r, auth.Admin).open())
+	result, err := s.backend.Mappings.TestMapping(r.Context(), &req, s.Who(r).Scope == nil && s.checkRole(r, auth.Admin).open())
 	result.Messages = notNil(result.Messages)
 	return respond(w, result, err)
 }

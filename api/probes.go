@@ -19,15 +19,11 @@ type Probes interface {
 	Started(ctx context.Context) error
 	// Serving is nil while this node is a good place for clients, whatever single shards lack. It asks nobody.
 	Serving(ctx context.Context) error
-}
-
-// FitnessProbe is an optional interface of Probes.
-type FitnessProbe interface {
 	// Fit returns an error if other nodes would serve clients much better, unless the node has started within the grace period.
 	Fit(grace time.Duration) error
 }
 
-// graceHeader is not a query parameter, because earlier releases would reject that.
+// graceHeader has the grace period of a readiness probe.
 const graceHeader = "Sluice-Fitness-Grace"
 
 // simple is the answer to a probe.
@@ -73,7 +69,7 @@ func (s *Server) probeRoutes() {
 }
 
 func (s *Server) fit(grace time.Duration) error {
-	if p := s.backend.Abilities.FitnessProbe; p != nil {
+	if p := s.backend.Probes; p != nil {
 		return p.Fit(grace)
 	}
 	return nil

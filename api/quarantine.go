@@ -13,13 +13,6 @@ import (
 // replayLimit bounds the messages of one request. Each request reads the whole quarantine, so it is not small.
 const replayLimit = 10_000
 
-// QuarantineReplayer is a Quarantine that can replay many messages together.
-type QuarantineReplayer interface {
-	// ReplayQuarantined replays up to q.Limit messages, oldest first, beginning after q.After. next is nil if none remains.
-	// After an error, the messages that may not have been stored are still in quarantine.
-	ReplayQuarantined(ctx context.Context, q QuarantineQuery) (result v1.QuarantineReplay, next *Position, err error)
-}
-
 func quarantineParams() []*huma.Param {
 	return append([]*huma.Param{
 		deviceParam(),
@@ -58,11 +51,7 @@ func (s *Server) replayAll(ctx context.Context, p *params) (v1.QuarantineReplay,
 	if err := p.err(); err != nil {
 		return v1.QuarantineReplay{}, err
 	}
-	replayer := s.backend.Abilities.QuarantineReplayer
-	if replayer == nil {
-		return v1.QuarantineReplay{}, newProblem(http.StatusNotFound, "this server replays only single messages")
-	}
-	result, next, err := replayer.ReplayQuarantined(ctx, q)
+	result, next, err := s.backend.Quarantine.ReplayQuarantined(ctx, q)
 	if next != nil {
 		result.Next = encodePosition(*next)
 	}

@@ -27,15 +27,9 @@ var redacted = map[string]auth.Role{
 	"GET /api/v1/dashboards/{name}":             auth.Operator,
 }
 
-// SecretFields is an optional extension of Settings.
-type SecretFields interface {
-	// SecretFields returns the names of the fields that the cluster declares secret. It does not block.
-	SecretFields() []string
-}
-
 func (s *Server) secretFields() redact.Fields {
-	if declared := s.backend.Abilities.SecretFields; declared != nil {
-		return declared.SecretFields()
+	if s.backend.Settings != nil {
+		return s.backend.Settings.SecretFields()
 	}
 	return nil
 }

@@ -14,14 +14,9 @@ import (
 type Retention interface {
 	RetentionRules(context.Context) (v1.RetentionRules, error)
 	// ChangeRetention sets a rule, or deletes it if its Keep is empty. It returns ErrInvalid for an invalid rule and
-	// ErrNotFound for a missing one. ErrConflict refuses a rule beyond store.retention, a shortening without confirm, and any
-	// change below the feature level.
+	// ErrNotFound for a missing one. ErrConflict refuses a rule beyond store.retention, and a shortening without confirm.
 	ChangeRetention(ctx context.Context, rule v1.RetentionRule, dryRun, confirm bool) (v1.RetentionChange, error)
-}
-
-// RetentionResumer is a Retention whose rules are paused after a restore.
-type RetentionResumer interface {
-	// ResumeRetention ends the pause. Without confirm, it only reports the effect.
+	// ResumeRetention ends the pause of the rules after a restore. Without confirm, it only reports the effect.
 	ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error)
 }
 
@@ -56,12 +51,10 @@ func (s *Server) retentionRoutes() {
 		OperationID: "delete-retention", Method: http.MethodDelete, Path: path, Summary: "Delete a retention rule", DefaultStatus: http.StatusOK,
 		Description: "Its readings then follow the remaining rules, which may be shorter.", Parameters: parameters(),
 	}, s.changeRetention)
-	if resumer := s.backend.Abilities.RetentionResumer; resumer != nil {
-		s.resumeRetentionRoute(resumer)
-	}
+	s.resumeRetentionRoute()
 }
 
-func (s *Server) resumeRetentionRoute(resumer RetentionResumer) {
+func (s *Server) resumeRetentionRoute() {
 	register(s, auth.Admin, huma.Operation{
 		OperationID: "resume-retention", Method: http.MethodPost, Path: "/api/v1/retention/resume", DefaultStatus: http.StatusOK,
 		Summary:    "Resume the retention rules after a restore or recovery",
@@ -71,7 +64,7 @@ func (s *Server) resumeRetentionRoute(resumer RetentionResumer) {
 		if err := p.err(); err != nil {
 			return v1.RetentionChange{}, err
 		}
-		return resumer.ResumeRetention(ctx, confirm != nil && *confirm)
+		return s.backend.Retention.ResumeRetention(ctx, confirm != nil && *confirm)
 	})
 }
 

@@ -11,21 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// Rules is an optional extension of Fleet, for rules on readings.
-type Rules interface {
-	// SaveRule is Fleet.PutHealthRule with warnings. It returns when every shard evaluates the rule.
-	SaveRule(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error)
-	// Backtest evaluates a rule on stored readings. ErrInvalid reports an invalid rule, or a period that exceeds a limit.
-	Backtest(context.Context, v1.BacktestRequest) (v1.Backtest, error)
-}
-
-func (s *Server) saveRule(ctx context.Context, f Fleet, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error) {
-	if rules := s.backend.Abilities.Rules; rules != nil {
-		return rules.SaveRule(ctx, name, rule)
-	}
-	return v1.SavedRule{HealthRuleRequest: rule}, f.PutHealthRule(ctx, name, rule)
-}
-
 func testRoute[Request any](s *Server, id, path string, test func(context.Context, Request) (v1.Backtest, error)) {
 	receive(s, auth.Viewer, huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: "Evaluate a rule on stored readings",

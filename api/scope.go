@@ -15,20 +15,14 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// scopeGuard is a Guard whose credentials can be limited. It is implemented by *httpauth.Guard.
-type scopeGuard interface {
-	strictGuard
-	Scope(*http.Request) *auth.Scope
-}
-
 // scopeRefusal checks a limited credential against the role of a route and scopedRoutes.
-func (s *Server) scopeRefusal(g scopeGuard, r *http.Request, need auth.Role) *httpauth.Refusal {
-	scope := g.Scope(r)
+func (s *Server) scopeRefusal(r *http.Request, need auth.Role) *httpauth.Refusal {
+	scope := s.backend.Guard.Scope(r)
 	route := scopedRoutes[infoOf(r.Context()).route]
 	if scope.Grants(route.action) {
 		need = route.action.Role()
 	}
-	if refusal := g.Require(r, need); refusal != nil {
+	if refusal := s.backend.Guard.Require(r, need); refusal != nil {
 		return refusal
 	}
 	reads := need == auth.Viewer || need == auth.Anybody && r.Method == http.MethodGet && route.action != ""
@@ -40,26 +34,15 @@ func (s *Server) scopeRefusal(g scopeGuard, r *http.Request, need auth.Role) *ht
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the consumers %v", scope.Consumers)}
 	case scope.HasGroups() && route.confine == nil:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: "this is not available with access that is limited to device groups"}
-	case route.shared && s.HasNarrowAccess(scope):
-		return &httpauth.Refusal{
-			Status: http.StatusForbidden,
-			Text:   "this is not available with access that is limited to device groups, because the compatibility setting has narrow_group_access",
-		}
 	case scope.HasGroups() && route.managed && !scope.Manages():
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: "this requires the right to manage your device groups: ask an administrator for a token with --manage, or a team with manage"}
 	}
 	return nil
 }
 
-// HasNarrowAccess reports whether a scope, which may be nil, has only the routes that version 1.1 offered to callers with groups.
-// That version could not grant the management of groups.
-func (s *Server) HasNarrowAccess(scope *auth.Scope) bool {
-	return scope.HasGroups() && !scope.Manages() && s.backend.Sensors.Meanings().NarrowGroupAccess
-}
-
 // confining wraps the handler of a route if the caller is limited to device groups.
 func (s *Server) confining(r *http.Request, pattern string, next http.Handler) http.Handler {
-	g := s.backend.Abilities.ScopeGuard
+	g := s.backend.Guard
 	if g == nil || !g.Scope(r).HasGroups() || scopedRoutes[pattern].public {
 		return next
 	}
@@ -83,8 +66,6 @@ func (s *Server) confining(r *http.Request, pattern string, next http.Handler) h
 
 // Memberships knows the groups of devices.
 type Memberships interface {
-	// CanFilter fails unless all nodes can filter by groups.
-	CanFilter() error
 	// GroupsOf returns the current attribute telemetry.FleetGroup of those devices that exist.
 	GroupsOf(ctx context.Context, devices []string) (map[string]string, error)
 }
@@ -123,8 +104,8 @@ func (g *groupScope) confine(r *http.Request, route scopedRoute) error {
 	if backend.Memberships == nil || backend.Alerts == nil {
 		return newProblem(http.StatusForbidden, "this server cannot filter by device groups")
 	}
-	if err := backend.Memberships.CanFilter(); err != nil {
-		return err
+	if backend.Cluster.ClusterID() == "" {
+		return &UnavailableError{Reason: "the cluster is not initialised"}
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {

@@ -21,8 +21,6 @@ type scopedRoute struct {
 	public  bool
 	// managed requires auth.Scope.Manage of callers with groups, and limits them to those groups.
 	managed bool
-	// shared is for the routes that meaning.Set.NarrowGroupAccess refuses.
-	shared bool
 }
 
 // permitManage is the action of the routes that only auth.Scope.Manage opens. No token can list it.
@@ -45,11 +43,6 @@ var scopedRoutes = func() map[string]scopedRoute {
 			}
 		}
 	}
-	share := func(action auth.Permission, confine func(*groupScope, *http.Request) error, paths ...string) {
-		for _, path := range paths {
-			routes["GET "+path] = scopedRoute{action: action, confine: confine, shared: true}
-		}
-	}
 	const base = "/api/v1"
 	const device = base + "/devices/{id}"
 	const consumer = feedPath + "/{name}"
@@ -57,11 +50,11 @@ var scopedRoutes = func() map[string]scopedRoute {
 
 	add(auth.PermitRead, byPath, "GET", device, device+"/readings", device+"/states", device+"/attributes", device+"/health",
 		device+"/expected", device+"/forecast", device+"/jobs", device+"/connection")
-	share(auth.PermitRead, byPath, device+"/trace")
+	add(auth.PermitRead, byPath, "GET", device+"/trace")
 	add(auth.PermitRead, byWhere, "GET", base+"/devices", base+"/device-count", base+"/health")
 	add(auth.PermitRead, bySelection, "GET", base+"/readings", base+"/latest", exportPath)
 	add(auth.PermitRead, inBackend, "GET", base+"/groups")
-	share(auth.PermitRead, inBackend, base+"/dashboards", base+"/dashboards/{name}", rulesPath, rulesPath+"/{name}",
+	add(auth.PermitRead, inBackend, "GET", base+"/dashboards", base+"/dashboards/{name}", rulesPath, rulesPath+"/{name}",
 		rulesPath+"/{name}/unevaluated", base+"/quarantine", base+"/quarantine/{id}")
 	for _, path := range []string{"query", "query_range", "series", "labels", "label/{name}/values"} {
 		add(auth.PermitRead, inBackend, "GET POST", prometheusPath+path)
@@ -72,7 +65,6 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add(auth.PermitIngest, inBackend, "POST", base+"/telemetry", base+"/telemetry/publishes", base+"/write", "/write", "/api/v2/write", "/api/v3/write_lp")
 	add(auth.PermitIngest, byTopic, "POST", "/topics/{topic}")
 	add(auth.PermitIngest, withoutDevices, "GET POST", "/query")
-	add(auth.PermitIngest, withoutDevices, "GET", compatibilityPath)
 	add(auth.PermitIngest, nil, "POST", base+"/anomalies")
 
 	add(auth.PermitFeed, nil, "GET", feedPath, consumer, consumer+"/records")
@@ -94,7 +86,7 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add(auth.PermitAlerts, byAlert, "POST", base+"/anomalies/{id}/ack", base+"/anomalies/{id}/unack", base+"/anomalies/{id}/normal")
 	add(auth.PermitAlerts, byPath, "PUT DELETE", device+"/maintenance")
 	add(auth.PermitAlerts, nil, "GET", base+"/anomalies/stream")
-	share(auth.PermitAlerts, inBackend, base+"/silences")
+	add(auth.PermitAlerts, inBackend, "GET", base+"/silences")
 	manage(auth.PermitAlerts, inBackend, "POST", base+"/silences")
 	manage(auth.PermitAlerts, inBackend, "DELETE", base+"/silences/{id}")
 

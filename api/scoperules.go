@@ -134,11 +134,11 @@ func (g *groupScope) checkSpec(rule *v1.Setting) error {
 
 // scopedRules shows callers with groups the rules that select any of their devices, with the alerts of those devices.
 type scopedRules struct {
-	AlertRules
+	Fleet
 }
 
 func (s scopedRules) ListRules(ctx context.Context) ([]v1.Rule, error) {
-	all, err := s.AlertRules.ListRules(ctx)
+	all, err := s.Fleet.ListRules(ctx)
 	if g := groupsOf(ctx); g != nil && err == nil {
 		return g.visibleRules(ctx, all)
 	}
@@ -146,7 +146,7 @@ func (s scopedRules) ListRules(ctx context.Context) ([]v1.Rule, error) {
 }
 
 func (s scopedRules) AlertRule(ctx context.Context, name string) (v1.Rule, error) {
-	rule, err := s.AlertRules.AlertRule(ctx, name)
+	rule, err := s.Fleet.AlertRule(ctx, name)
 	g := groupsOf(ctx)
 	if g == nil {
 		return rule, err
@@ -170,14 +170,14 @@ const unevaluatedPage = 20_000
 func (s scopedRules) UnevaluatedDevices(ctx context.Context, q UnevaluatedQuery) (own []v1.UnevaluatedDevice, _ error) {
 	g := groupsOf(ctx)
 	if g == nil {
-		return s.AlertRules.UnevaluatedDevices(ctx, q)
+		return s.Fleet.UnevaluatedDevices(ctx, q)
 	}
 	if _, err := s.AlertRule(ctx, q.Rule); err != nil {
 		return nil, err
 	}
 	limit := q.Limit
 	for q.Limit = unevaluatedPage; len(own) < limit; {
-		page, err := s.AlertRules.UnevaluatedDevices(ctx, q)
+		page, err := s.Fleet.UnevaluatedDevices(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -201,7 +201,7 @@ func (s scopedRules) SetRule(ctx context.Context, name string, rule v1.RuleDefin
 	if err := groupsOf(ctx).requireConfined(rule.Devices); err != nil {
 		return v1.Rule{}, err
 	}
-	saved, err := s.AlertRules.SetRule(ctx, name, rule)
+	saved, err := s.Fleet.SetRule(ctx, name, rule)
 	if groupsOf(ctx) != nil {
 		saved.ActionError = ""
 	}
@@ -212,7 +212,7 @@ func (s scopedRules) TestRule(ctx context.Context, req v1.RuleTestRequest) (v1.B
 	if err := groupsOf(ctx).requireConfined(req.Devices); err != nil {
 		return v1.Backtest{}, err
 	}
-	return s.AlertRules.TestRule(ctx, req)
+	return s.Fleet.TestRule(ctx, req)
 }
 
 // visibleRules returns the rules as the caller sees them.

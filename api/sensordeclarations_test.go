@@ -17,7 +17,7 @@ import (
 
 func startWithDeclarations(t *testing.T, texts map[string]string) *node {
 	t.Helper()
-	registry := sensor.NewRegistry(func() uint32 { return feature.Version11 }, func() map[string]string { return nil }, nil)
+	registry := sensor.NewRegistry(func() uint32 { return feature.Latest }, func() map[string]string { return nil }, nil)
 	if err := registry.Use(texts); err != nil {
 		t.Fatal(err)
 	}

@@ -10,17 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// SensorLister is an optional extension of Fleet.
-type SensorLister interface {
-	// ListSensors examines all series of the cluster.
-	ListSensors(context.Context) (v1.SensorList, error)
-}
-
-func (s *Server) sensorRoutes() {
-	lister := s.backend.Abilities.SensorLister
-	if lister == nil {
-		return
-	}
+func (s *Server) sensorRoutes(f Fleet) {
 	register(s, auth.Viewer, huma.Operation{
 		OperationID: "sensors", Method: http.MethodGet, Path: "/api/v1/sensors", DefaultStatus: http.StatusOK,
 		Summary: "List the sensors of all devices, with their declarations",
@@ -28,6 +18,6 @@ func (s *Server) sensorRoutes() {
 		if err := p.err(); err != nil {
 			return v1.SensorList{}, err
 		}
-		return lister.ListSensors(ctx)
+		return f.ListSensors(ctx)
 	})
 }

@@ -54,8 +54,7 @@ func (s *Server) declarationOf(ctx context.Context, device, series string) (sens
 }
 
 // mergeSensors reads a page for each sensor and returns the first limit rows of their union. One
-// cursor resumes all sensors, because the row order includes the sensor. Merging here keeps the
-// requests between nodes compatible with older releases.
+// cursor resumes all sensors, because the row order includes the sensor.
 func mergeSensors[T any](sensors []string, limit int, compare func(a, b *T) int, read func(sensor string) ([]T, error)) ([]T, error) {
 	if len(sensors) == 0 {
 		return read("")

@@ -58,7 +58,6 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 	if backend.Gatherer == nil {
 		backend.Gatherer = prometheus.DefaultGatherer
 	}
-	backend.Abilities = newAbilities(&backend)
 	if backend.Alerts != nil {
 		backend.Alerts = scopedAlerts{backend.Alerts}
 	}

@@ -23,6 +23,20 @@ type Settings interface {
 	Export(ctx context.Context, kind string) ([]v1.Setting, error)
 	// Apply is harmless to repeat. Its result may be committed despite an error.
 	Apply(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
+	// Plan is a dry run that neither needs nor compares secrets.
+	Plan(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
+	// Preview is a dry run whose specs contain their secrets instead of references. All its findings are warnings.
+	Preview(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
+	// PreviewMembers returns the warnings for adding devices to a group, or removing them.
+	PreviewMembers(ctx context.Context, group string, ids []string, member bool) ([]string, error)
+	// OwnedKinds returns the kinds of which an owner has settings.
+	OwnedKinds(ctx context.Context, owner string) ([]string, error)
+	// Disown removes the owner of a deleted setting.
+	Disown(context.Context, v1.SettingID) error
+	// PreviewAttributes returns the warnings for replacing the attributes of a device.
+	PreviewAttributes(ctx context.Context, device string, old, next map[string]string) []string
+	// SecretFields returns the names of the fields that the cluster declares secret. It does not block.
+	SecretFields() []string
 }
 
 // applyBodyBytesMax has room for groups with a million members.
@@ -106,8 +120,8 @@ func (s *Server) readApplyRequest(w http.ResponseWriter, r *http.Request, p *par
 	if req.Edit && s.Who(r).Scope != nil {
 		return nil, nil, newProblem(http.StatusForbidden, "an edit uses the stored secrets, which limited access does not allow: use sluice apply")
 	}
-	if review := s.backend.Abilities.SettingsReview; review != nil && req.PruneOwned {
-		owned, err := review.OwnedKinds(r.Context(), req.Owner)
+	if req.PruneOwned {
+		owned, err := s.backend.Settings.OwnedKinds(r.Context(), req.Owner)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -180,14 +194,10 @@ func (s *Server) planSettings(w http.ResponseWriter, r *http.Request, p *params)
 	req.DryRun = true
 	plan := s.backend.Settings.Apply
 	if !s.mayApply(r, kinds) {
-		review := s.backend.Abilities.SettingsReview
-		if review == nil {
-			return newProblem(http.StatusForbidden, "this server shows plans only to callers who may apply them")
-		}
 		if err := s.allowPlan(r, kinds); err != nil {
 			return err
 		}
-		plan = review.Plan
+		plan = s.backend.Settings.Plan
 	}
 	result, err := plan(r.Context(), req)
 	result.Changes = notNil(result.Changes)

@@ -13,21 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// SettingsReview is an optional extension of Settings. Of its own methods, only Disown changes anything.
-type SettingsReview interface {
-	Settings
-	// Plan is a dry run that neither needs nor compares secrets.
-	Plan(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
-	// Preview is a dry run whose specs contain their secrets instead of references. All its findings are warnings.
-	Preview(context.Context, *v1.ApplyRequest) (v1.ApplyResult, error)
-	// PreviewMembers returns the warnings for adding devices to a group, or removing them.
-	PreviewMembers(ctx context.Context, group string, ids []string, member bool) ([]string, error)
-	// OwnedKinds returns the kinds of which an owner has settings.
-	OwnedKinds(ctx context.Context, owner string) ([]string, error)
-	// Disown removes the owner of a deleted setting.
-	Disown(context.Context, v1.SettingID) error
-}
-
 const (
 	// previewTimeout bounds the delay of a change whose review needs an unavailable shard.
 	previewTimeout = 5 * time.Second
@@ -38,7 +23,7 @@ const (
 // reviewed makes a change to one setting, adds its consequences to the response and its previous value to the audit log.
 // A nil spec stands for a deletion, and an empty kind for something that is no setting.
 func (s *Server) reviewed(ctx context.Context, kind, name string, spec any, change func() error) error {
-	review := s.backend.Abilities.SettingsReview
+	review := s.backend.Settings
 	if review == nil || kind == "" {
 		return change()
 	}
@@ -64,7 +49,7 @@ func (s *Server) reviewed(ctx context.Context, kind, name string, spec any, chan
 
 // auditPrevious records the only setting of a kind whose route has a review of its own.
 func (s *Server) auditPrevious(ctx context.Context, kind string) {
-	if s.backend.Abilities.SettingsReview == nil {
+	if s.backend.Settings == nil {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, previewTimeout)
@@ -74,7 +59,7 @@ func (s *Server) auditPrevious(ctx context.Context, kind string) {
 	}
 }
 
-func preview(ctx context.Context, review SettingsReview, id v1.SettingID, spec any) (v1.ApplyResult, error) {
+func preview(ctx context.Context, review Settings, id v1.SettingID, spec any) (v1.ApplyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	if spec == nil {
@@ -94,7 +79,7 @@ func preview(ctx context.Context, review SettingsReview, id v1.SettingID, spec a
 func (s *Server) regroup(ctx context.Context, group string, ids []string, member bool) (v1.FleetChange, error) {
 	var warnings []string
 	var failed error
-	if review := s.backend.Abilities.SettingsReview; review != nil {
+	if review := s.backend.Settings; review != nil {
 		limited, cancel := context.WithTimeout(ctx, previewTimeout)
 		defer cancel()
 		warnings, failed = review.PreviewMembers(limited, group, ids, member)
@@ -106,15 +91,9 @@ func (s *Server) regroup(ctx context.Context, group string, ids []string, member
 	return change, err
 }
 
-// AttributesReview is an optional extension of Settings.
-type AttributesReview interface {
-	// PreviewAttributes returns the warnings for replacing the attributes of a device.
-	PreviewAttributes(ctx context.Context, device string, old, next map[string]string) []string
-}
-
 // reviewLeftGroups returns the warnings for the groups, rules, receivers and access that a device loses when its attributes are replaced.
 func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warnings []string, _ error) {
-	if s.backend.Abilities.SettingsReview == nil {
+	if s.backend.Settings == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
@@ -128,8 +107,8 @@ func (s *Server) reviewLeftGroups(ctx context.Context, put *AttributesPut) (warn
 		warnings = append(warnings, fmt.Sprintf("the device has left the groups %s, and so their rules, policies and retention: "+
 			"PUT replaces all attributes, so include %s to keep them, or use PATCH", groups, telemetry.FleetGroup))
 	}
-	if review := s.backend.Abilities.AttributesReview; review != nil && err == nil {
-		warnings = append(warnings, review.PreviewAttributes(ctx, put.Device, old.Attributes, put.Attributes)...)
+	if err == nil {
+		warnings = append(warnings, s.backend.Settings.PreviewAttributes(ctx, put.Device, old.Attributes, put.Attributes)...)
 	}
 	return warnings, err
 }

@@ -34,10 +34,6 @@ type Shadows interface {
 	Do(ctx context.Context, c *shadow.Call) (shadow.Answer, error)
 	Read(ctx context.Context, id shadow.ID, writers bool) (shadow.Answer, error)
 	Names(ctx context.Context, thing, after string, limit int) ([]string, error)
-}
-
-// deviceShadows is an optional extension of Shadows.
-type deviceShadows interface {
 	ReadAsDevice(ctx context.Context, id shadow.ID, writers bool) (shadow.Answer, error)
 }
 
@@ -147,8 +143,8 @@ func (s *Server) serveShadow(w http.ResponseWriter, r *http.Request, p *params, 
 	ctx, cancel := context.WithTimeout(r.Context(), shadowWait)
 	defer cancel()
 	var answer shadow.Answer
-	if reader := s.backend.Abilities.DeviceShadows; reader != nil && c.Operation == shadow.Get && infoOf(ctx).fromDevice {
-		answer, err = reader.ReadAsDevice(ctx, c.ID, writers != nil && *writers)
+	if c.Operation == shadow.Get && infoOf(ctx).fromDevice {
+		answer, err = s.backend.Shadows.ReadAsDevice(ctx, c.ID, writers != nil && *writers)
 	} else if c.Operation == shadow.Get {
 		answer, err = s.backend.Shadows.Read(ctx, c.ID, writers != nil && *writers)
 	} else {

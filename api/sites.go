@@ -21,6 +21,8 @@ type Sites interface {
 	NewCode(ctx context.Context, id string, req *v1.SiteCodeRequest) (v1.SiteEnrollment, error)
 	Update(ctx context.Context, id string, change *v1.SiteSettings) (v1.Site, error)
 	Delete(ctx context.Context, id string) error
+	// Untrusting returns the gateways that have not been sent the new CA of a rotation.
+	Untrusting(context.Context) ([]string, error)
 }
 
 func (s *Server) siteRoutes() {

@@ -26,7 +26,7 @@ func (h *stateHistory) Readings(ctx context.Context, q store.Query) ([]store.Poi
 	if err != nil {
 		return nil, err
 	}
-	if h.server.backend.Sensors.Enabled() && (!q.Desc || len(points) == 0) {
+	if !q.Desc || len(points) == 0 {
 		expired, err := h.expired(ctx, q)
 		if err != nil {
 			return nil, err
@@ -60,7 +60,7 @@ func (h *stateHistory) expired(ctx context.Context, q store.Query) (points []sto
 		return nil
 	}
 	err := reader.Read(ctx, nil)
-	if errors.Is(err, errEnoughReadings) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, errEnoughReadings) {
 		err = nil
 	}
 	return points, err

@@ -19,6 +19,8 @@ type Tokens interface {
 	CreateToken(ctx context.Context, req v1.TokenRequest) (v1.NewToken, error)
 	// RevokeToken returns when no node that can be reached takes the token any more; ErrNotFound when there is none.
 	RevokeToken(ctx context.Context, name string) error
+	// LogOut ends the console logins and JWTs that a user has so far. It returns when no reachable node accepts them.
+	LogOut(ctx context.Context, user string) error
 }
 
 func (s *Server) tokenRoutes() {

@@ -24,11 +24,7 @@ type Topics interface {
 	// AdmitAs tells who sends the request, or refuses with a *TopicError unless that client may publish on one topic and
 	// receive on the other.
 	AdmitAs(ctx context.Context, r *http.Request, open func() bool, publish, receive string) (auth.Client, error)
-}
-
-// Publisher is a Topics that also publishes for users with a role, and with the properties of MQTT 5.
-type Publisher interface {
-	// PublishMessage has the contract of PublishAs.
+	// PublishMessage is PublishAs with the properties of MQTT 5, and also publishes for users with a role.
 	PublishMessage(ctx context.Context, r *http.Request, m *TopicMessage) error
 }
 
@@ -115,11 +111,7 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 	if who.Scope != nil {
 		restrictTopicMessage(ctx, m)
 	}
-	if publisher := s.backend.Abilities.Publisher; publisher != nil {
-		err = publisher.PublishMessage(ctx, r, m)
-	} else {
-		err = s.backend.Topics.PublishAs(ctx, r, m.MayPublish, m.Topic, m.Payload, m.QoS, m.Retain)
-	}
+	err = s.backend.Topics.PublishMessage(ctx, r, m)
 	if err != nil && !errors.As(err, new(*TopicError)) {
 		return newProblem(http.StatusServiceUnavailable, "%v", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Watch takes an operator's word about anomalies.
@@ -33,6 +34,11 @@ type Watch interface {
 	Range(ctx context.Context, r v1.SensorRange, clear bool) error
 	// Settings are what Target and Range have set, and which shards do not follow yet.
 	Settings(ctx context.Context) (v1.WatchSettings, error)
+	// SetEndAfter sets the time for which a critical anomaly must be steady to end; 0 is never. ErrInvalid for a time that is out of range.
+	SetEndAfter(ctx context.Context, after time.Duration) error
+	// MarkNormal is Normal for many alerts. With undo, it unmutes their rules instead. It reports for each alert whether
+	// that was possible. After an error some alerts may have changed; a retry is harmless.
+	MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error)
 }
 
 const (

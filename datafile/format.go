@@ -97,11 +97,6 @@ type Format struct {
 	Columns []Column `yaml:"columns,omitempty" json:"columns,omitempty"`
 }
 
-// IsExport reports whether the file has the quality column of Sluice's own exports.
-func (f *Format) IsExport() bool {
-	return slices.ContainsFunc(f.Columns, func(c Column) bool { return c.Is == IsQuality && c.Codes == codesSluice })
-}
-
 // Column is one column of the file.
 type Column struct {
 	Name string `yaml:"name" json:"name"`

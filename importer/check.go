@@ -73,8 +73,6 @@ func CheckContext(ctx context.Context, cfg Config) (sum Summary, err error) {
 
 func newMaker(ctx context.Context, cfg *Config, src *datafile.File, rows *datafile.Rows) *maker {
 	m := &maker{file: src, rows: rows, expiredBefore: cfg.ExpiredBefore, repeats: repeats{keep: cfg.KeepRepeats}}
-	m.texts.unlimited = cfg.UnlimitedTexts
-	m.skipMissing = cfg.SkipMissing && !src.Format.IsExport()
 	if src.Format.Kind == datafile.KindMessages {
 		m.ndjson = &ndjson{scanner: telemetry.NewScanner(), fallback: cfg.Input.DeviceID}
 	}

@@ -29,12 +29,6 @@ type Config struct {
 	Notify bool
 	// Unpublished keeps the messages from MQTT subscribers, and so from bridges.
 	Unpublished bool
-	// SkipMissing omits the cells such as NaN that would otherwise end the previous value. It does not apply to messages, or to
-	// an export of Sluice.
-	SkipMissing bool
-	// UnlimitedTexts declares that the cluster stores any number of distinct texts per sensor, as it does from feature level 22.
-	// Otherwise, the texts beyond telemetry.StatesMax are reported.
-	UnlimitedTexts bool
 	// Mappings converts the rows of an Input with Topics.
 	Mappings *mapping.Mapper
 	// ExpiredBefore is the time before which the store keeps no readings; zero if there is none. Older

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,11 +57,9 @@ type maker struct {
 	ahead         bool // row has been read already, with err
 	err           error
 	repeats       repeats
-	texts         textCounter
 	backfill      string // see backfillMember; empty if an earlier release began the import
 	replayed      int64  // records that an earlier run has accounted for
 	seen          Contents
-	skipMissing   bool   // see Config.SkipMissing
 	minute        int64  // since 1970
 	stamp         []byte // that minute in RFC 3339, up to the seconds
 }
@@ -116,9 +115,6 @@ func (m *maker) next() error {
 		return m.existing.err
 	}
 	m.row.Values = append(m.row.Values, m.row.Marked...) // both are sent under sensors
-	if m.skipMissing {
-		m.row.Absent = m.row.Absent[:0]
-	}
 	return err
 }
 
@@ -143,7 +139,9 @@ func (m *maker) chunk() (c chunk, more bool) {
 			it.body = data[from:]
 			for i := 0; i < it.messages; i++ {
 				msg := &m.ndjson.scratch[i]
-				it.bad = m.texts.ofMessage(it.bad, msg)
+				if reason := cmp.Or(msg.Note, msg.Loss); reason != "" {
+					it.bad = append(it.bad, reason)
+				}
 				if m.seen.addMessage(msg); !msg.NoTime && m.expired(msg.Time) {
 					it.expired += len(msg.Readings) + len(msg.Marked)
 				}
@@ -164,7 +162,6 @@ func (m *maker) chunk() (c chunk, more bool) {
 				if r.Timed && m.expired(r.Time) {
 					it.expired = len(r.Values)
 				}
-				it.bad = m.texts.ofRow(it.bad, r)
 				it.bad = appendRounded(it.bad, r)
 				m.seen.addRow(r)
 				data = m.message(data)

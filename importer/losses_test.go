@@ -18,7 +18,7 @@ func TestTextsOfAnyVarietyAreImported(t *testing.T) {
 		for i := range telemetry.StatesMax + 3 {
 			text += fmt.Sprintf(row, 1769180400+i, i)
 		}
-		sum, err := Check(Config{Input: datafile.Options{Path: "-", Stdin: strings.NewReader(text)}, UnlimitedTexts: true})
+		sum, err := Check(Config{Input: datafile.Options{Path: "-", Stdin: strings.NewReader(text)}})
 		if err != nil || sum.Cells != 0 {
 			t.Errorf("%s: %d cells reported, want 0: %v", row, sum.Cells, err)
 		}

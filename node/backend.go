@@ -32,7 +32,7 @@ func (n *node) openBackend() {
 		Retention:      n.cfg.Store.Retention, RetentionDelay: n.cfg.Store.RetentionDelay,
 		SessionLifetime: n.cfg.HTTP.Auth.OIDC.Session,
 	}, backend.Deps{
-		Nodes: n.nodes, Shards: n.router, Router: n.router, Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected, Alive: n.alive, ClusterID: n.identity.ClusterID,
+		Nodes: n.nodes, Shards: n.router, Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected, Alive: n.alive, ClusterID: n.identity.ClusterID,
 		Origin: n.origin, Evicted: n.evicted,
 		Report: n.report, Ready: n.ready, NoQuorum: operator.NoQuorum, Init: operator.Init, Decide: operator.Decide, Replica: n.host.Replica,
 		Guard: n.guard(), Load: n.load, Shed: n.shed,
@@ -59,9 +59,6 @@ func (n *node) openBackend() {
 
 // announcingIngest is the way into the log for telemetry that does not arrive over MQTT. Subscribers get it, too.
 type announcingIngest struct{ n *node }
-
-// AcceptsDecoded implements api.DecodedIngestor.
-func (announcingIngest) AcceptsDecoded() {}
 
 // Publish implements api.Ingestor.
 func (a announcingIngest) Publish(p *telemetry.Publish, done func(telemetry.Result)) {

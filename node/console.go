@@ -9,7 +9,6 @@ import (
 func (n *node) mountConsole(srv *api.Server) error {
 	cfg := console.Config{
 		Node: n.identity.Node(), Version: n.version, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
-		Narrowing: srv,
 		Nodes: func() (out []console.Node) {
 			for _, m := range n.gossip.Members() {
 				if m.State == gossip.Alive {
@@ -21,7 +20,6 @@ func (n *node) mountConsole(srv *api.Server) error {
 	}
 	if n.signOn != nil {
 		cfg.SignOn = n.signOn
-		cfg.LoginEnder = n.signOn
 	}
 	pages, err := console.New(n.logger, cfg, srv)
 	if err == nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/sso"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // openGuard makes what decides who may use the API.
@@ -83,9 +82,6 @@ func (n *node) openSignOn(c *HTTPOIDCConfig) error {
 }
 
 func (n *node) recordLogout(ctx context.Context, user string, l people.Logout) error {
-	if n.meta.State().Feature < feature.Version12 { // until the upgrade is finished, a logout only removes the cookie
-		return nil
-	}
 	return n.backend.RecordLogout(ctx, user, l)
 }
 

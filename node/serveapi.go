@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/backend"
-	"github.com/sluice-iot/sluice/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/services/sites"
@@ -31,8 +30,7 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Settings = n.backend.DeclaredSettings(services)
 	parts.Models = n.modelService()
 	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
-	probes := &probes{node: n}
-	parts.Probes = probes
+	parts.Probes = &probes{node: n}
 	parts.Shadows, parts.Backups = n.shadows, n.backups
 	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
 	parts.Downloads = n.updates.library
@@ -52,7 +50,6 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.TagTracker = &n.deviceTags
 	parts.Sensors = n.sensors
 	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
-	parts.Abilities = n.abilities(services, guard, probes)
 	cfg := api.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost, BeforeRead: n.awaitSettings}
 	cfg.HeaderTimeout = n.cfg.HTTP.HeaderTimeout
 	cfg.Unfinished = n.httpUnfinished
@@ -88,20 +85,4 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 		cancel()
 		return errors.Join(<-done, <-done)
 	}, nil
-}
-
-// abilities returns all abilities of the API.
-func (n *node) abilities(services backend.SettingServices, guard *httpauth.Guard, probes *probes) api.Abilities {
-	a := n.backend.Abilities(services)
-	a.BackupReports = n.backups
-	a.DecodedIngestor = announcingIngest{n}
-	a.UnannouncedIngestor = announcingIngest{n}
-	a.DeviceShadows = n.shadows
-	a.FinalCounter = guardedCommands{n.commands, n}
-	a.FitnessProbe = probes
-	a.SiteTrust = n.sites
-	a.ScopeGuard = guard
-	a.SignatureGuard = guard
-	a.StrictGuard = guard
-	return a
 }

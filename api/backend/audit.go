@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -43,11 +42,8 @@ func (b *Backend) serveAudit() {
 // auditHome is the shard that has the audit log.
 func (b *Backend) auditHome() (telemetry.ShardID, error) {
 	s := b.Meta.State()
-	switch {
-	case s.Shards == 0:
+	if s.Shards == 0 {
 		return 0, &api.UnavailableError{Reason: "the cluster is not initialised, so it has no audit log yet"}
-	case s.Feature < feature.Audit:
-		return 0, &api.UnavailableError{Reason: feature.Require(s.Feature, feature.Audit, "the audit log").Error()}
 	}
 	return telemetry.ShardOf(chain.Home, s.Shards), nil
 }

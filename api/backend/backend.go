@@ -20,7 +20,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/protocol/tap"
 	"github.com/sluice-iot/sluice/internal/protocol/usage"
@@ -48,13 +47,6 @@ type Config struct {
 	SessionLifetime time.Duration
 }
 
-// Router extends Shards, which cannot gain methods.
-type Router interface {
-	rangeDeleter
-	normalMarker
-	streamer
-}
-
 // Shards finds the leaders of shards and asks them. It is implemented by *route.Router.
 type Shards interface {
 	direct
@@ -67,6 +59,9 @@ type Shards interface {
 	detectors
 	devices.Shards
 	deleter
+	rangeDeleter
+	normalMarker
+	streamer
 }
 
 // direct is what the API wants of the shards as they tell it.
@@ -83,8 +78,6 @@ type direct interface {
 type Deps struct {
 	Nodes  *noderpc.Nodes
 	Shards Shards
-	// Router has the further abilities of Shards. It may be nil.
-	Router Router
 	Meta   interface {
 		State() *meta.State
 		Peers() []string // of the registered nodes
@@ -205,29 +198,12 @@ func (b *Backend) API() api.Backend {
 	out.Upgrades = b
 	out.Retention = b
 	out.DeviceTags = b
-	if shards := ability.Of[rangeDeleter](b.Router, b.Shards); shards != nil {
-		out.Corrections = corrections{b, shards}
-	}
+	out.Corrections = b
 	if b.Provision != nil {
 		out.Provisioning, out.Entry = b, b.Provision
 	}
 	if b.Database != nil {
 		out.Database = database{b.Database}
-	}
-	return out
-}
-
-// Abilities returns the abilities of API and of DeclaredSettings.
-func (b *Backend) Abilities(services SettingServices) api.Abilities {
-	settings := declared{Backend: b, services: services}
-	out := api.Abilities{
-		AlertEnds: b, AlertRules: b, DeviceSorter: b, Publisher: b, QuarantineReplayer: b,
-		RetentionResumer: b, Rules: b, SensorLister: b, Users: b,
-		MappingTester:    b,
-		AttributesReview: settings, SecretFields: settings, SettingsReview: settings,
-	}
-	if b.Database != nil {
-		out.DatabaseObjects = database{b.Database}
 	}
 	return out
 }

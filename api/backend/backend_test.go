@@ -238,6 +238,10 @@ func (i ingested) Publish(_ *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result(i))
 }
 
+func (i ingested) PublishUnannounced(p *telemetry.Publish, done func(telemetry.Result)) {
+	i.Publish(p, done)
+}
+
 func TestBulkReplayContinuesPastInvalidMessages(t *testing.T) {
 	c := open(t)
 	for id := range uint64(700) {

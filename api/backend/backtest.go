@@ -14,7 +14,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -28,7 +27,7 @@ const (
 	backtestRemedy  = "shorten the period, or select fewer devices"
 )
 
-// TestRule implements api.AlertRules.
+// TestRule implements api.Fleet.
 func (b *Backend) TestRule(ctx context.Context, req v1.RuleTestRequest) (v1.Backtest, error) {
 	r, err := b.compileCurrent("backtest", &req.RuleDefinition)
 	if err != nil {
@@ -55,7 +54,7 @@ func (b *Backend) backtest(ctx context.Context, r *rules.Rule, from, to *v1.Time
 	return out, b.replay(ctx, r, survey, &out)
 }
 
-// streamer is implemented by Shards that can run a backtest on each shard.
+// streamer is the part of Shards that runs a backtest on each shard.
 type streamer interface {
 	WithShards(ctx context.Context, query func(shards uint32) error) error
 	EachFrame(context.Context, telemetry.ShardID, rpc.StreamKind, []byte, func([]byte) error) error
@@ -94,10 +93,6 @@ func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Surve
 }
 
 func (b *Backend) replayOnShards(ctx context.Context, request rules.BacktestRequest) (sum rules.Backtest, err error) {
-	cluster := ability.Of[streamer](b.Router, b.Shards)
-	if cluster == nil {
-		return sum, errors.ErrUnsupported
-	}
 	body, err := json.Marshal(request)
 	if err != nil {
 		return sum, err
@@ -111,11 +106,11 @@ func (b *Backend) replayOnShards(ctx context.Context, request rules.BacktestRequ
 		sum.Add(&part, request.Limit)
 		return err
 	}
-	err = cluster.WithShards(ctx, func(shards uint32) error {
+	err = b.Shards.WithShards(ctx, func(shards uint32) error {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(backtestWorkers)
 		for id := range telemetry.ShardID(shards) {
-			group.Go(func() error { return cluster.EachFrame(ctx, id, rpc.StreamBacktest, body, add) })
+			group.Go(func() error { return b.Shards.EachFrame(ctx, id, rpc.StreamBacktest, body, add) })
 		}
 		return group.Wait()
 	})

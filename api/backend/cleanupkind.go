@@ -9,18 +9,10 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/control/cleanup"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (d declared) cleanupKind() *apply.Kind {
 	store := singleDocument(d, cleanup.Kind, cleanup.Parse)
-	set := store.Set
-	store.Set = func(ctx context.Context, name string, s cleanup.Setting) error {
-		if err := d.require(feature.Version13, "the cleanup setting"); err != nil {
-			return err
-		}
-		return set(ctx, name, s)
-	}
 	store.Review = d.reviewCleanup
 	return apply.Define(v1.SettingKind{Name: cleanup.Kind, Role: auth.Admin, Single: true}, store)
 }

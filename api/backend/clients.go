@@ -149,9 +149,6 @@ func (b *Backend) connectedClients(ctx context.Context, q *broker.ConnectionQuer
 	asking, cancel := context.WithTimeout(ctx, connectionsMax)
 	defer cancel()
 	for _, a := range connections.AskAll(asking, b.Nodes, peers, q) {
-		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			return nil, &api.UnavailableError{Reason: "a node runs an older version that does not report client addresses or protocols: upgrade all nodes, or omit both filters"}
-		}
 		if a.Err != nil {
 			return nil, &api.UnavailableError{Reason: a.Peer + " did not report its connected clients", Err: a.Err}
 		}

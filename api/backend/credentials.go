@@ -18,7 +18,6 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/passhash"
 	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 )
@@ -126,9 +125,6 @@ func (b *Backend) credentialOf(ctx context.Context, r *v1.Registration, answer *
 }
 
 func (b *Backend) passwordHash(r *v1.Registration) (credentials.Credential, error) {
-	if err := feature.Require(b.Meta.State().Feature, feature.Version12, "imported password hashes"); err != nil {
-		return credentials.Credential{}, err
-	}
 	if _, err := passhash.Parse(r.PasswordHash); err != nil {
 		return credentials.Credential{}, err
 	}
@@ -136,9 +132,6 @@ func (b *Backend) passwordHash(r *v1.Registration) (credentials.Credential, erro
 }
 
 func (b *Backend) sharedKey(ctx context.Context, r *v1.Registration) (credentials.Credential, error) {
-	if b.Meta.State().Feature < feature.CoAP {
-		return credentials.Credential{}, fmt.Errorf("pre-shared keys require feature level %d: run sluice cluster upgrade", feature.CoAP)
-	}
 	key, err := hex.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(r.SharedKey), ""), "0x"))
 	if err != nil || len(key) < credentials.SharedKeyBytesMin || len(key) > credentials.SharedKeyBytesMax {
 		return credentials.Credential{}, fmt.Errorf("invalid pre-shared key: use %d to %d bytes in hexadecimal", credentials.SharedKeyBytesMin, credentials.SharedKeyBytesMax)

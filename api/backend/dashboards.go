@@ -9,7 +9,6 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/dashboard"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // DashboardSettings is the kind of settings that holds dashboards. They are decoded on request, so a node has nothing to apply.
@@ -45,24 +44,6 @@ func (b dashboards) Dashboard(ctx context.Context, name string) (v1.Dashboard, e
 
 func (b dashboards) PutDashboard(ctx context.Context, name string, req v1.DashboardRequest) (v1.Dashboard, error) {
 	d := v1.Dashboard{Name: name, Panels: req.Panels, Variables: req.Variables}
-	if err := b.require(feature.Analytics, "dashboards"); err != nil {
-		return d, err
-	}
-	if dashboard.Extended(&d) { // an older node would drop these fields when it edits the dashboard
-		if err := b.require(feature.Alerting, "panel types and dashboard variables"); err != nil {
-			return d, err
-		}
-	}
-	if slices.ContainsFunc(d.Panels, dashboard.NeedsVersion11) {
-		if err := b.require(feature.Version11, "saving a panel with bars, steps, groups or further aggregates"); err != nil {
-			return d, err
-		}
-	}
-	if slices.ContainsFunc(d.Panels, dashboard.NeedsVersion13) {
-		if err := b.require(feature.Version13, "saving a panel with a size, thresholds or a right axis"); err != nil {
-			return d, err
-		}
-	}
 	err := b.Documents.Change(ctx, dashboard.Kind, name, func(old string) (string, error) {
 		current, _ := dashboard.Decode(name, old) // revision 0 if there is none
 		d.Revision = current.Revision

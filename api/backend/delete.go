@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
@@ -71,11 +70,11 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]v1.Dele
 		return nil, err
 	}
 	st := b.Meta.State()
-	if st.Feature < feature.Deletions { // an earlier version would list the devices that there are
+	if st.Shards == 0 {
 		return nil, nil
 	}
 	var some []telemetry.ShardID
-	if q.Device != "" && st.Shards > 0 {
+	if q.Device != "" {
 		some = append(machine.EarlierShards(q.Device, st.Shards, st.Earlier), telemetry.ShardOf(q.Device, st.Shards))
 		if request, err = json.Marshal(machine.DeviceQuery{Deleted: true, IDs: []string{q.Device}}); err != nil {
 			return nil, err

@@ -41,12 +41,7 @@ func (b *Backend) Devices(ctx context.Context, q api.DeviceQuery) ([]v1.Device, 
 		tell = machine.TellLatest
 		q.Now = cmp.Or(q.Now, clock.Micros(time.Now()))
 	}
-	if q.Search != "" {
-		if err := b.canSearch(); err != nil {
-			return nil, err
-		}
-	}
-	selection := b.selectionOf(&q)
+	selection := selectionOf(&q)
 	selection.IDs = q.IDs
 	selection.After = q.After
 	selection.Limit = q.Limit
@@ -81,7 +76,6 @@ func describeDevice(d *machine.Device) v1.Device {
 	for _, s := range d.States {
 		key := telemetry.Key{Sensor: s.Sensor, IsText: true, Text: s.Text}
 		r := api.ReadingOf(&store.Point{Time: s.Time, Sensor: key.String(), Quality: s.Quality})
-		r.Overflow = s.Overflow
 		r.Condition, r.Unit = string(s.Condition), s.Unit
 		out.States = append(out.States, r)
 	}

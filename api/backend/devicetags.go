@@ -4,7 +4,6 @@ import (
 	"context"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 )
 
@@ -18,9 +17,6 @@ func (b *Backend) SetDeviceTags(ctx context.Context, tags []string) error {
 	text, err := devicetag.Format(tags)
 	if err != nil {
 		return kindError{err, v1.ErrInvalid}
-	}
-	if err := b.require(feature.Safeguards, "setting device tags"); err != nil {
-		return err
 	}
 	b.Documents.Texts(ctx, devicetag.Kind) // catches up, so that the change is compared with the latest version
 	return b.changeDocument(ctx, devicetag.Kind, devicetag.Kind, replace(text))

@@ -21,7 +21,6 @@ import (
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -127,9 +126,9 @@ func (d *diagnoses) describeFacts(ctx context.Context, facts *diagnosis.Facts, d
 	return err
 }
 
-// queryShards returns the responses to a query that only this release understands.
+// queryShards returns the decoded responses of all shards to a query.
 func queryShards[T any](ctx context.Context, b *Backend, kind device.Kind, query any) (map[telemetry.ShardID]T, error) {
-	if err := b.require(feature.Version11, "this check"); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
 	request, err := json.Marshal(query)

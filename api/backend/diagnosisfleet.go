@@ -77,7 +77,7 @@ func (d *diagnoses) summarize(ctx context.Context) v1.DiagnosisSummary {
 		"the devices": func() error {
 			return cmp.Or(
 				d.countCause(ctx, &never, d.neverReported(ctx)),
-				d.countCause(ctx, &silent, d.selectionOf(&api.DeviceQuery{Silent: true})),
+				d.countCause(ctx, &silent, selectionOf(&api.DeviceQuery{Silent: true})),
 				d.countCause(ctx, &stale, machine.DeviceQuery{Where: `last_seen >= -1h`, Lag: diagnosis.Recent.Microseconds()}))
 		},
 	})

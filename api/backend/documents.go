@@ -8,7 +8,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // changeDocument edits a setting, and waits until it is in force.
@@ -48,14 +47,6 @@ func remove(notFound error) func(string) (string, error) {
 
 func (b *Backend) removeDocument(ctx context.Context, kind, noun, name string) error {
 	return b.changeDocument(ctx, kind, name, remove(fmt.Errorf("%s %s: %w", noun, name, v1.ErrNotFound)))
-}
-
-// require refuses a change until the cluster has a feature level.
-func (b *Backend) require(level uint32, subject string) error {
-	if err := feature.Require(b.Meta.State().Feature, level, subject); err != nil {
-		return kindError{err, v1.ErrConflict}
-	}
-	return nil
 }
 
 // refused makes a setting that is not accepted the caller's mistake.

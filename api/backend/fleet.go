@@ -18,22 +18,18 @@ import (
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// fleetShards is the number of shards, once all nodes know groups, states and health.
+// fleetShards returns the number of shards, or an error if the cluster is not initialised.
 func (b *Backend) fleetShards() (uint32, error) {
-	switch st := b.Meta.State(); {
-	case st.Shards == 0:
+	shards := b.Meta.State().Shards
+	if shards == 0 {
 		return 0, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
-	case st.Feature < feature.Management:
-		return 0, kindError{feature.Require(st.Feature, feature.Management, "groups, states and health"), v1.ErrConflict}
-	default:
-		return st.Shards, nil
 	}
+	return shards, nil
 }
 
 // Groups implements api.Fleet.

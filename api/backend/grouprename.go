@@ -8,7 +8,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -39,7 +38,7 @@ func (g *groupEditor) renaming(ctx context.Context, from, to string) bool {
 // always had that name. Members join before the commit and leave after it, so they never lack both names.
 func (d declared) renameGroup(ctx context.Context, from, to string) error {
 	g := d.groups
-	if d.offline() || d.Meta.State().Feature < feature.Version12 {
+	if d.offline() {
 		return g.remove(ctx, from)
 	}
 	members := g.stored[from].Devices

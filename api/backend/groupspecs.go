@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // A cluster stores the members of a group, not its spec. To tell an edited spec from one whose devices have changed, it records
@@ -49,7 +48,7 @@ func specDigests(documents map[string]string, key string) map[string]string {
 
 // recordSpec adds the digest of a spec to the transaction, or removes it for nil.
 func (g *groupEditor) recordSpec(ctx context.Context, group string, spec *groupSpec) error {
-	if g.offline() || g.Meta.State().Feature < feature.Version13 {
+	if g.offline() {
 		return nil
 	}
 	digest := ""

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -17,7 +16,7 @@ func (b *Backend) Health(ctx context.Context, q api.DeviceQuery) ([]v1.DeviceHea
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
-	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: q.IDs, After: q.After, Limit: q.Limit, Where: filter.Portable(q.Where), Now: q.Now, Registered: true})
+	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: q.IDs, After: q.After, Limit: q.Limit, Where: q.Where, Now: q.Now, Registered: true})
 	out := make([]v1.DeviceHealth, 0, len(found))
 	for i := range found {
 		if h := describeHealth(&found[i]); h != nil {

@@ -47,7 +47,7 @@ func (b *Backend) putHealthRule(ctx context.Context, name string, req v1.HealthR
 	if err != nil {
 		return kindError{fmt.Errorf("clear_after: %w", err), v1.ErrInvalid}
 	}
-	rule := health.Rule{Name: name, Where: filter.Portable(req.Where), Severity: cmp.Or(req.Severity, ruleSeverity), ClearAfter: int64(after / time.Second)}
+	rule := health.Rule{Name: name, Where: req.Where, Severity: cmp.Or(req.Severity, ruleSeverity), ClearAfter: int64(after / time.Second)}
 	if err := rule.Check(); err != nil {
 		return kindError{err, v1.ErrInvalid}
 	}
@@ -79,7 +79,7 @@ func (b *Backend) compileRequest(name string, req *v1.HealthRuleRequest) (*rules
 	return nil, fmt.Errorf("%w; sluice rule and /api/v1/rules accept this condition", err)
 }
 
-// SaveRule implements api.Rules.
+// SaveRule implements api.Fleet.
 func (b *Backend) SaveRule(ctx context.Context, name string, req v1.HealthRuleRequest) (saved v1.SavedRule, err error) {
 	if _, err := b.fleetShards(); err != nil {
 		return saved, err
@@ -137,7 +137,7 @@ func (r *ruleState) gapWarning() string {
 	return ""
 }
 
-// Backtest implements api.Rules.
+// Backtest implements api.Fleet.
 func (b *Backend) Backtest(ctx context.Context, req v1.BacktestRequest) (v1.Backtest, error) {
 	r, err := b.compileRequest("backtest", &req.HealthRuleRequest)
 	if err != nil {

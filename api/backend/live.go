@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"time"
@@ -103,9 +102,7 @@ func liveOf(st *v1.Status, answers map[telemetry.NodeID]noderpc.Answer[measured]
 		}
 		all.Add(&own)
 		node := v1.LiveNode{ID: n.ID, Zone: n.Zone, State: n.State, HTTP: n.HTTP, Clients: a.Value.Clients, Refused: a.Value.Refused, Traffic: trafficOf(&own), Backlog: n.Backlog}
-		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			node.Error = "runs an older version"
-		} else if !asked || a.Err != nil {
+		if !asked || a.Err != nil {
 			node.Error = "is not responding"
 		}
 		node.Leads, node.Replicas = carried(st, n.ID)

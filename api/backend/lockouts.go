@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/access"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 var anonymousCallers = noderpc.Method[struct{}, []access.Caller]{Name: "anonymous-callers"}
@@ -33,7 +32,7 @@ func (b *Backend) serveLockouts() {
 
 // Lockouts implements api.Security.
 func (b *Backend) Lockouts(ctx context.Context) (list []string, _ error) {
-	if err := b.require(feature.Version11, "closing the cluster"); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
 	answers := askNodes(ctx, b, anonymousCallers, connectionsMax)

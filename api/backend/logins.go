@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // unproven asks a node for its clients that have not proven who they are.
@@ -85,9 +84,6 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 	if err != nil {
 		return fmt.Errorf("%w: %w", err, v1.ErrInvalid)
 	}
-	if err := feature.Require(b.Meta.State().Feature, feature.Credentials, "credentials"); err != nil {
-		return kindError{err, v1.ErrConflict}
-	}
 	if m == devices.Required && !force {
 		now, err := b.DeviceLogins(ctx)
 		if err != nil {
@@ -106,9 +102,6 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 		text = ""
 	}
 	if mode == devices.LearnUsers {
-		if err := feature.Require(b.Meta.State().Feature, feature.Version12, "learning by user name"); err != nil {
-			return kindError{err, v1.ErrConflict}
-		}
 		text = mode
 	}
 	if err := b.Documents.Change(ctx, devices.Settings, devices.Settings, func(string) (string, error) { return text, nil }); err != nil {

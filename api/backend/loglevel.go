@@ -84,9 +84,7 @@ func (b *Backend) LogLevels(ctx context.Context, change *v1.LogChange) ([]v1.Log
 	for i, a := range logLevel.AskAll(ctx, b.Nodes, peers, *change) {
 		out[i] = a.Value
 		out[i].Node = members[i].Node
-		if errors.Is(a.Err, noderpc.ErrUnknown) {
-			out[i].Error = "the node runs an older version that cannot change its log level: set log.level and restart it"
-		} else if a.Err != nil {
+		if a.Err != nil {
 			out[i].Error = obs.OneLine(a.Err.Error())
 		}
 	}

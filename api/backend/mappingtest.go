@@ -48,7 +48,7 @@ func (b *Backend) serveMappingTests() {
 	})
 }
 
-// TestMapping implements api.MappingTester.
+// TestMapping implements api.Mappings.
 func (b *Backend) TestMapping(ctx context.Context, req *v1.MappingTestRequest, withPayloads bool) (v1.MappingTest, error) {
 	if !telemetry.ValidDeviceID(req.Name) {
 		return v1.MappingTest{}, fmt.Errorf("invalid mapping name %.140q: use letters, digits and . _ : @ = ~ -: %w", req.Name, v1.ErrInvalid)

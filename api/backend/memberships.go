@@ -3,18 +3,9 @@ package backend
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
-
-// CanFilter implements api.Memberships. A shard of an earlier release would ignore the scope of an alert query.
-func (b *Backend) CanFilter() error {
-	if _, err := b.fleetShards(); err != nil {
-		return err
-	}
-	return b.require(feature.Version11, "limiting access to groups")
-}
 
 // GroupsOf implements api.Memberships.
 func (b *Backend) GroupsOf(ctx context.Context, ids []string) (map[string]string, error) {

@@ -105,7 +105,7 @@ func (b *Backend) readWatches(ctx context.Context, list *v1.MessageList, q api.M
 			return nil, &api.UnavailableError{Reason: tap.ErrFull.Error()}
 		case !asked || a.Err != nil:
 			next[id] = after[id]
-			list.Warnings = append(list.Warnings, unwatched(id, a.Err))
+			list.Warnings = append(list.Warnings, unwatched(id))
 			continue
 		case a.Value.Interrupted:
 			list.Warnings = append(list.Warnings, fmt.Sprintf("the watch on node %s was interrupted, so messages may be missing", id))
@@ -124,10 +124,7 @@ func (b *Backend) readWatches(ctx context.Context, list *v1.MessageList, q api.M
 	return next, nil
 }
 
-func unwatched(node telemetry.NodeID, err error) string {
-	if errors.Is(err, noderpc.ErrUnknown) {
-		return fmt.Sprintf("node %s runs an older version, so the messages of its clients are missing", node)
-	}
+func unwatched(node telemetry.NodeID) string {
 	return fmt.Sprintf("node %s is not responding, so the messages of its clients are missing", node)
 }
 

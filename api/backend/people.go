@@ -12,13 +12,12 @@ import (
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // userBytesMax is above the 255 characters that OpenID Connect allows for a subject, and the 254 of a mail address.
 const userBytesMax = 512
 
-// LogOut implements api.Users.
+// LogOut implements api.Tokens.
 func (b *Backend) LogOut(ctx context.Context, user string) error {
 	if len(user) > userBytesMax {
 		return fmt.Errorf("the name of the user has %d bytes, the limit is %d: %w", len(user), userBytesMax, v1.ErrInvalid)
@@ -36,9 +35,6 @@ const logoutTimeout = 10 * time.Second
 
 // RecordLogout commits a logout, and returns when the reachable nodes apply it.
 func (b *Backend) RecordLogout(ctx context.Context, user string, l people.Logout) error {
-	if err := b.require(feature.Version12, "ending logins"); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, logoutTimeout)
 	defer cancel()
 	return b.changeDocument(ctx, people.LogoutsKind, people.LogoutsKind, people.AddLogout(user, l, clock.Now()))
@@ -64,9 +60,6 @@ func (d declared) teams(ctx context.Context) (map[string]people.Team, error) {
 }
 
 func (d declared) setTeam(ctx context.Context, name string, team people.Team) error {
-	if err := d.require(feature.Version12, "teams"); err != nil {
-		return err
-	}
 	text, err := json.Marshal(team)
 	if err != nil {
 		return err

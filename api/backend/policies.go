@@ -13,7 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -64,12 +63,6 @@ func (b *Backend) enforces(texts map[string]string, name string) bool {
 func (b *Backend) storePolicy(ctx context.Context, name, text string) error {
 	if !telemetry.ValidDeviceID(name) {
 		return fmt.Errorf("invalid policy name %q: use letters, digits and . _ : @ = ~ -: %w", name, v1.ErrInvalid)
-	}
-	if err := feature.Require(b.Meta.State().Feature, feature.AutoDryRun, "dry_run: auto"); err != nil && policy.Auto(text) {
-		return kindError{err, v1.ErrInvalid}
-	}
-	if err := feature.Require(b.Meta.State().Feature, policy.Level(text), "policies with store or own_topics"); err != nil {
-		return kindError{err, v1.ErrInvalid}
 	}
 	return b.changeDocument(ctx, policy.Kind, name, replace(text))
 }

@@ -11,15 +11,12 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
 	prunePage     = 5000
 	pruneExamples = 20
-	// singlePrunePage is for earlier feature levels, at which each session takes a round of the log.
-	singlePrunePage = 200
 )
 
 // PruneSessions implements api.Cleanup.
@@ -33,22 +30,18 @@ func (b *Backend) PruneSessions(ctx context.Context, req *v1.PruneSessions) (out
 			return out, kindError{fmt.Errorf("invalid time offline %.80q: use a duration such as 12h or 2d", req.OfflineFor), v1.ErrInvalid}
 		}
 	}
-	end, limit := b.endSessions, prunePage
-	if req.Confirm && b.Meta.State().Feature < feature.Version13 {
-		end, limit = b.endEachSession, singlePrunePage
-	}
-	found, err := b.Shards.Clients(ctx, &session.Selection{After: req.After, Limit: limit, Prefix: req.Prefix, Contains: req.Contains, Connected: new(false)})
+	found, err := b.Shards.Clients(ctx, &session.Selection{After: req.After, Limit: prunePage, Prefix: req.Prefix, Contains: req.Contains, Connected: new(false)})
 	if err != nil {
 		return out, err
 	}
-	if len(found) >= limit {
+	if len(found) >= prunePage {
 		out.Next = found[len(found)-1].Client
 	}
 	before := clock.Now().Add(-offline).UnixMicro()
 	found = slices.DeleteFunc(found, func(s session.Info) bool { return offline > 0 && s.Ends-s.Expiry > before })
 	left := map[string]bool{}
 	if req.Confirm {
-		if err := end(ctx, found, left); err != nil {
+		if err := b.endSessions(ctx, found, left); err != nil {
 			return out, fmt.Errorf("some sessions may have ended, so repeat the request: %w", err)
 		}
 	}
@@ -84,23 +77,6 @@ func (b *Backend) endSessions(ctx context.Context, sessions []session.Info, left
 			for _, client := range clients {
 				left[client] = true
 			}
-		}
-	}
-	return nil
-}
-
-// endEachSession is endSessions below feature.Version13. It cannot notice a client that connects in the same moment.
-func (b *Backend) endEachSession(ctx context.Context, sessions []session.Info, left map[string]bool) error {
-	for i := range sessions {
-		listed := &sessions[i]
-		now, err := b.Shards.Clients(ctx, &session.Selection{IDs: []string{listed.Client}})
-		if err != nil {
-			return err
-		}
-		if len(now) == 0 || now[0].Connected || now[0].Epoch != listed.Epoch {
-			left[listed.Client] = true
-		} else if _, err := b.Disconnect(ctx, listed.Client, true); err != nil && !errors.Is(err, v1.ErrNotFound) {
-			return err
 		}
 	}
 	return nil

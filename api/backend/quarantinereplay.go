@@ -92,7 +92,7 @@ func (b *Backend) ReplayQuarantine(ctx context.Context, id string, payload []byt
 	return result, b.Shards.RemoveQuarantined(ctx, home, m.ID)
 }
 
-// ReplayQuarantined implements api.QuarantineReplayer.
+// ReplayQuarantined implements api.Quarantine.
 func (b *Backend) ReplayQuarantined(ctx context.Context, q api.QuarantineQuery) (v1.QuarantineReplay, *api.Position, error) {
 	out := v1.QuarantineReplay{Errors: []v1.ReplayFailure{}}
 	selected, err := b.selectReplays(ctx, q)

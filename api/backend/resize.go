@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/reshard"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -66,9 +65,6 @@ func checkResize(st *meta.State, to int) error {
 		return fmt.Errorf("invalid shard count %d: use 1 to %d (16 to 24 per node): %w", to, meta.ShardsMax, v1.ErrInvalid)
 	case !st.Initialized():
 		return fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
-	}
-	if err := feature.Require(st.Feature, feature.Operations, "shard splits and merges"); err != nil {
-		return kindError{err, v1.ErrConflict}
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 )
 
@@ -31,9 +30,6 @@ func restraintStore[T restraint.Spec](d declared, kind string) apply.Store[T] {
 			return restraint.Decode[T](d.Documents.Texts(ctx, kind))
 		},
 		Set: func(ctx context.Context, name string, spec T) error {
-			if err := d.require(feature.Version13, "a setting of kind "+kind); err != nil {
-				return err
-			}
 			if !restraintName.MatchString(name) {
 				return apply.Invalid("name", "use up to 128 letters, digits, dots, hyphens and underscores")
 			}

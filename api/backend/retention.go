@@ -14,7 +14,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -52,7 +51,7 @@ func (b *Backend) RetentionRules(ctx context.Context) (v1.RetentionRules, error)
 	return out, err
 }
 
-// ResumeRetention implements api.RetentionResumer.
+// ResumeRetention implements api.Retention.
 func (b *Backend) ResumeRetention(ctx context.Context, confirm bool) (v1.RetentionChange, error) {
 	texts := b.Documents.Texts(ctx, retention.Kind)
 	if texts[retention.Paused] == "" {
@@ -80,9 +79,6 @@ func (b *Backend) retentionDelay() string {
 // ChangeRetention implements api.Retention.
 func (b *Backend) ChangeRetention(ctx context.Context, rule v1.RetentionRule, dryRun, confirm bool) (v1.RetentionChange, error) {
 	out := v1.RetentionChange{Delay: b.retentionDelay()}
-	if err := b.require(feature.Analytics, "setting retention rules"); err != nil {
-		return out, err
-	}
 	if dryRun {
 		old, next, err := b.editRetention(b.Documents.Texts(ctx, retention.Kind)[retention.Kind], rule)
 		if out.Shortens = err == nil && old.ShortensAny(next); out.Shortens {
@@ -226,9 +222,6 @@ const expiryMargin = 5 * time.Minute
 
 // checkWholeRollups refuses a deletion that would divide a rollup, including one that only some replicas have made yet.
 func (b *Backend) checkWholeRollups(ctx context.Context, d *telemetry.RangeDeletion) error {
-	if b.Meta.State().Feature < feature.Analytics {
-		return nil
-	}
 	rules, err := b.retentionRules(ctx)
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -28,7 +27,7 @@ type sparedReadings struct {
 func (b *Backend) countSpared(ctx context.Context, limit time.Duration) (*sparedReadings, error) {
 	out := &sparedReadings{RetentionEffect: v1.RetentionEffect{Sensors: []v1.ExpiringReadings{}}}
 	rules, err := retention.Parse(b.Meta.State().Settings[retention.Kind].Texts[retention.Kind])
-	if err != nil || len(rules) == 0 || b.Meta.State().Feature < feature.Version12 {
+	if err != nil || len(rules) == 0 {
 		return out, err
 	}
 	spared, err := retention.ReadSpared(ctx, b.Shards)

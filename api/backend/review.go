@@ -65,12 +65,9 @@ func (d declared) review(ctx context.Context, changes []apply.Change) ([]v1.Sett
 	return r.effects, nil
 }
 
-// isStrict reports whether the effects that version 1.1 accepted require confirmation. They do not if the only cause can be
+// isStrict reports whether indirect effects, such as devices that lose a rule, require confirmation. They do not if the only cause can be
 // groups that follow their devices under an unchanged spec, because a scheduled apply has nobody to ask.
 func (r *reviewer) isStrict(ctx context.Context) bool {
-	if r.Meta.State().Meanings().FewerConfirmations {
-		return false
-	}
 	repeated := r.groups.repeated(ctx)
 	return slices.ContainsFunc(r.changes, func(c apply.Change) bool {
 		if c.Kind == "group" {

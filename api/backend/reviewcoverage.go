@@ -18,7 +18,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -28,9 +27,6 @@ const namesMax = 1000
 
 // reviewEffects evaluates the devices, their latest values and the sampled messages under the present and the resulting settings.
 func (r *reviewer) reviewEffects(ctx context.Context) {
-	if r.Meta.State().Feature < feature.Version12 {
-		return
-	}
 	lost := r.reviewSeries(ctx)
 	q := r.coverageQuery(ctx)
 	r.reviewAlarmRoutes(q)
@@ -158,7 +154,7 @@ func byShard[T any](byDevice map[string]T, shards uint32) map[telemetry.ShardID]
 	return parts
 }
 
-// PreviewAttributes implements api.AttributesReview.
+// PreviewAttributes implements api.Settings.
 func (d declared) PreviewAttributes(ctx context.Context, id string, old, next map[string]string) (warnings []string) {
 	if !d.dependsOnChange(old, next) {
 		return nil

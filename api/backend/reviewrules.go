@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -73,16 +72,15 @@ func (r *reviewer) reviewRules(ctx context.Context) {
 		confirm := acts(v.next) && (v.old != nil || replaces)
 		if err == nil {
 			r.reportOutcome(v, confirm)
-		} else if confirm || r.current() {
-			// Below feature.Version11 no shard can count, and the pipelines of that level never had to confirm.
-			r.add(v.id, v1.EffectNote, 0, confirm && r.current(), "its alerts and commands could not be counted: %v", err)
+		} else {
+			r.add(v.id, v1.EffectNote, 0, confirm, "its alerts and commands could not be counted: %v", err)
 		}
 	}
 }
 
 // countOutcomes asks one shard at a time, which leaves the CPU to ingest.
 func (r *reviewer) countOutcomes(ctx context.Context, list []*ruleReview) error {
-	if err := r.require(feature.Version11, "reviews of rules"); err != nil {
+	if _, err := r.fleetShards(); err != nil {
 		return err
 	}
 	changes := make([]rules.Change, len(list))
@@ -150,7 +148,7 @@ func (r *reviewer) reportOutcome(v *ruleReview, confirm bool) {
 	}
 	report(v1.EffectAlertsClosed, v.Closed, false, closed, "")
 	if a := v.next.OnOpen; a != nil {
-		report(v1.EffectCommands, v.Opened, confirm || r.strict && r.Meta.State().Feature >= feature.Version12, "devices that get "+describeAction(a)+" for their present values", "")
+		report(v1.EffectCommands, v.Opened, confirm || r.strict, "devices that get "+describeAction(a)+" for their present values", "")
 	}
 	if a := v.next.OnClear; a != nil {
 		report(v1.EffectCommands, v.Cleared, confirm, "devices that get "+describeAction(a)+" as their alerts close", "")

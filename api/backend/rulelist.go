@@ -3,7 +3,6 @@ package backend
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // gapExamples is the number of devices that a rule names for each reason.
@@ -29,8 +27,6 @@ type ruleState struct {
 	partial bool // some shards lack it
 	gaps    map[rules.Reason]*rules.GapGroup
 }
-
-func (b *Backend) hasAlerting() bool { return b.Meta.State().Feature >= feature.Alerting }
 
 // storedRules returns one rule, or all by name if name is empty. It omits invalid ones, which the cluster status names.
 func (b *Backend) storedRules(ctx context.Context, name string) (states []*ruleState) {
@@ -49,13 +45,8 @@ func (b *Backend) storedRules(ctx context.Context, name string) (states []*ruleS
 // ruleStates is storedRules with the state in the shards.
 func (b *Backend) ruleStates(ctx context.Context, name string) ([]*ruleState, error) {
 	states := b.storedRules(ctx, name)
-	switch {
-	case len(states) == 0:
+	if len(states) == 0 {
 		return nil, nil
-	case !b.hasAlerting():
-		onHealth := slices.DeleteFunc(slices.Clone(states), func(r *ruleState) bool { return !r.Health })
-		onReadings := slices.DeleteFunc(slices.Clone(states), func(r *ruleState) bool { return r.Health })
-		return states, cmp.Or(b.addWatchStatus(ctx, onHealth), b.addRuleStatus(ctx, onReadings))
 	}
 	gaps, err := b.ruleGaps(ctx, rules.GapQuery{Rule: name, Limit: gapExamples})
 	if err != nil {
@@ -68,9 +59,6 @@ func (b *Backend) ruleStates(ctx context.Context, name string) ([]*ruleState, er
 }
 
 func (b *Backend) addRuleStatus(ctx context.Context, states []*ruleState) error {
-	if len(states) == 0 {
-		return nil
-	}
 	return askRules(ctx, b, rules.StatusQuery(), func(shard *map[string]*rules.Status) {
 		for _, r := range states {
 			if status := (*shard)[r.Name]; status != nil {
@@ -80,31 +68,6 @@ func (b *Backend) addRuleStatus(ctx context.Context, states []*ruleState) error 
 			}
 		}
 	})
-}
-
-// addWatchStatus is addRuleStatus for health rules below feature.Alerting.
-func (b *Backend) addWatchStatus(ctx context.Context, states []*ruleState) error {
-	if len(states) == 0 {
-		return nil
-	}
-	parts, err := b.Shards.QueryAll(ctx, health.Kind, nil)
-	if err != nil {
-		return err
-	}
-	for id, part := range parts {
-		var raised map[string]int
-		if err := json.Unmarshal(part, &raised); err != nil {
-			return fmt.Errorf("decode raised rules of shard %d: %w", id, err)
-		}
-		total := 0
-		for _, n := range raised {
-			total += n
-		}
-		for _, r := range states {
-			r.status.Add(&rules.Status{Firing: raised[r.Name], Full: raised[r.Name] >= health.RaisedMax || total >= health.RaisedTotalMax})
-		}
-	}
-	return nil
 }
 
 func (b *Backend) ruleGaps(ctx context.Context, q rules.GapQuery) (rules.Gaps, error) {
@@ -168,7 +131,7 @@ func (r *ruleState) document() v1.Rule {
 	return out
 }
 
-// ListRules implements api.AlertRules.
+// ListRules implements api.Fleet.
 func (b *Backend) ListRules(ctx context.Context) (list []v1.Rule, err error) {
 	states, err := b.ruleStates(ctx, "")
 	for _, r := range states {
@@ -177,7 +140,7 @@ func (b *Backend) ListRules(ctx context.Context) (list []v1.Rule, err error) {
 	return list, err
 }
 
-// RuleDefinitions implements api.AlertRules.
+// RuleDefinitions implements api.Fleet.
 func (b *Backend) RuleDefinitions(ctx context.Context) (list []v1.Rule) {
 	for _, r := range b.storedRules(ctx, "") {
 		list = append(list, v1.Rule{Name: r.Name, RuleDefinition: r.document().RuleDefinition})
@@ -187,7 +150,7 @@ func (b *Backend) RuleDefinitions(ctx context.Context) (list []v1.Rule) {
 
 func noSuchRule(name string) error { return fmt.Errorf("rule %q: %w", name, v1.ErrNotFound) }
 
-// AlertRule implements api.AlertRules.
+// AlertRule implements api.Fleet.
 func (b *Backend) AlertRule(ctx context.Context, name string) (v1.Rule, error) {
 	states, err := b.ruleStates(ctx, name)
 	if err != nil || len(states) == 0 {
@@ -196,7 +159,7 @@ func (b *Backend) AlertRule(ctx context.Context, name string) (v1.Rule, error) {
 	return states[0].document(), nil
 }
 
-// UnevaluatedDevices implements api.AlertRules. Below feature.Alerting, the list is empty.
+// UnevaluatedDevices implements api.Fleet.
 func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery) (list []v1.UnevaluatedDevice, err error) {
 	reason := rules.Reason(q.Reason)
 	switch {
@@ -204,8 +167,6 @@ func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery
 		return nil, kindError{fmt.Errorf("unknown reason %.80q: use one of %v", reason, rules.Reasons), v1.ErrInvalid}
 	case b.Documents.Texts(ctx, health.Settings)[q.Rule] == "":
 		return nil, noSuchRule(q.Rule)
-	case !b.hasAlerting():
-		return nil, nil
 	}
 	gaps, err := b.ruleGaps(ctx, rules.GapQuery{Rule: q.Rule, Reason: reason, After: q.After, Limit: q.Limit})
 	for _, group := range gaps[q.Rule] {

@@ -9,48 +9,22 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/zone"
-	"github.com/sluice-iot/sluice/shard"
 )
 
 // ruleSeverity is the default. It is the severity of missing data.
 const ruleSeverity = 60
 
-// compileCurrent compiles a request to /api/v1/rules. During an upgrade, it accepts the rules that all nodes understand.
+// compileCurrent compiles a request to /api/v1/rules. Only a rule that converts values gets that version, which old edge agents lack.
 func (b *Backend) compileCurrent(name string, req *v1.RuleDefinition) (*rules.Rule, error) {
-	if b.Meta.State().Feature >= feature.Version11 {
-		r, err := b.compileRule(name, req, rules.ConvertingVersion)
-		if err == nil && r.UsesIncrease() {
-			err = b.require(feature.Version12, "rules with increase()")
-		}
-		if err != nil || r.Converts() {
-			return r, err
-		}
+	r, err := b.compileRule(name, req, rules.ConvertingVersion)
+	if err != nil || r.Converts() {
+		return r, err
 	}
-	r, err := b.compileRule(name, req, rules.CurrentVersion)
-	if err != nil {
-		return nil, err
-	}
-	if r.UsesIncrease() {
-		return r, b.require(feature.Version12, "rules with increase()")
-	}
-	if r.UsesAge() {
-		return r, b.require(feature.Version11, "rules with age()")
-	}
-	switch err := feature.Require(b.Meta.State().Feature, feature.Alerting, "rules with health fields, expressions or schedules"); {
-	case err == nil:
-		return r, nil
-	case r.Portable():
-		return b.compileRule(name, req, 0)
-	default:
-		return nil, kindError{err, v1.ErrConflict}
-	}
+	return b.compileRule(name, req, rules.CurrentVersion)
 }
 
 // compileRule compiles a request as a version of rules.Spec.
@@ -58,21 +32,8 @@ func (b *Backend) compileRule(name string, req *v1.RuleDefinition, version int) 
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
-	if err := b.require(feature.Analytics, "rules on readings"); err != nil {
-		return nil, err
-	}
-	if req.Within != "" {
-		if err := b.require(feature.Prediction, "forecast rules"); err != nil {
-			return nil, err
-		}
-	}
 	spec, invalid := b.specOf(req)
 	spec.Version = version
-	if spec.NoData != 0 {
-		if err := b.require(feature.Version12, "rules with no_data"); err != nil {
-			return nil, err
-		}
-	}
 	r, err := rules.Compile(name, spec)
 	if err = cmp.Or(invalid, err); err != nil {
 		return nil, kindError{err, v1.ErrInvalid}
@@ -137,7 +98,7 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 	}
 }
 
-// SetRule implements api.AlertRules.
+// SetRule implements api.Fleet.
 func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDefinition) (v1.Rule, error) {
 	r, err := b.compileCurrent(name, &definition)
 	if err != nil {
@@ -188,26 +149,6 @@ func (b *Backend) survey(ctx context.Context, r *rules.Rule) (*rules.Survey, err
 // ruleInstallMax is how long a change waits for the shards, whose leaders check four times a second.
 const ruleInstallMax = 20 * time.Second
 
-// awaitRule returns when every shard has the cluster's current version of a rule, or has removed it.
-func (b *Backend) awaitRule(ctx context.Context, name string) error {
-	answer := func(state *meta.State) []byte {
-		text := state.Settings[health.Settings].Texts[name]
-		if !b.hasAlerting() && !rules.OnReadings(text) {
-			return nil
-		}
-		return []byte(text)
-	}
-	return b.awaitAllShards(ctx, &shard.CopyCheck{Component: rules.Kind, Query: rules.TextQuery(name), Answer: answer})
-}
-
-// awaitRules is awaitRule for all rules. The shards of earlier releases lack that query, so changeRule waits for them.
-func (b *Backend) awaitRules(ctx context.Context, check *shard.CopyCheck) error {
-	if !b.current() {
-		return nil
-	}
-	return b.awaitAllShards(ctx, check)
-}
-
 // RemoveHealthRule implements api.Fleet.
 func (b *Backend) RemoveHealthRule(ctx context.Context, name string) error {
 	return b.changeRule(ctx, name, remove(noSuchRule(name)))
@@ -217,14 +158,5 @@ func (b *Backend) changeRule(ctx context.Context, name string, edit func(string)
 	if _, err := b.fleetShards(); err != nil {
 		return err
 	}
-	inShards := false // the old or the new version is in the logs of the shards
-	err := b.changeDocument(ctx, health.Settings, name, func(old string) (string, error) {
-		text, err := edit(old)
-		inShards = b.hasAlerting() || rules.OnReadings(old) || rules.OnReadings(text)
-		return text, err
-	})
-	if err != nil || !inShards || b.current() {
-		return err
-	}
-	return settings.AfterCommit(ctx, func(ctx context.Context) error { return b.awaitRule(ctx, name) })
+	return b.changeDocument(ctx, health.Settings, name, edit)
 }

@@ -3,7 +3,6 @@ package backend
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -66,9 +65,7 @@ func (b *Backend) ShedClients(ctx context.Context, id telemetry.NodeID, clients 
 	ctx, cancel := context.WithTimeout(ctx, loadMax)
 	defer cancel()
 	n, err := shed.Ask(ctx, b.Nodes, st.Nodes[id].Peer(), clients)
-	if errors.Is(err, noderpc.ErrUnknown) {
-		return 0, fmt.Errorf("node %s runs an older version that cannot shed clients: upgrade it: %w", id, v1.ErrConflict)
-	} else if err != nil {
+	if err != nil {
 		return 0, &api.UnavailableError{Reason: fmt.Sprintf("node %s is not responding", id), Err: err}
 	}
 	return n, nil

@@ -7,27 +7,15 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 
-// canSearch refuses while a node of an earlier release may lead a shard: it would answer with all of its devices.
-func (b *Backend) canSearch() error {
-	if _, err := b.fleetShards(); err != nil {
-		return err
-	}
-	if err := feature.Require(b.Meta.State().Feature, feature.Operations, "searching and counting devices"); err != nil {
-		return kindError{err, v1.ErrConflict}
-	}
-	return nil
-}
-
 // CountDevices implements api.Fleet.
 func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int, err error) {
-	if err := b.canSearch(); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return 0, err
 	}
-	selection := b.selectionOf(&q)
+	selection := selectionOf(&q)
 	selection.Count = true
 	request, err := json.Marshal(selection)
 	if err != nil {
@@ -44,15 +32,15 @@ func (b *Backend) CountDevices(ctx context.Context, q api.DeviceQuery) (sum int,
 	return sum, err
 }
 
-// SortedDevices implements api.DeviceSorter.
+// SortedDevices implements api.Reader.
 func (b *Backend) SortedDevices(ctx context.Context, q api.DeviceQuery, order string) ([]v1.Device, []string, error) {
 	if _, err := machine.ParseDeviceOrder(order); err != nil {
 		return nil, nil, kindError{err, v1.ErrInvalid}
 	}
-	if err := b.canSearch(); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return nil, nil, err
 	}
-	selection := b.selectionOf(&q)
+	selection := selectionOf(&q)
 	selection.Sort = order
 	selection.AfterPosition = q.After
 	selection.Limit = q.Limit

@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
@@ -62,7 +61,7 @@ func SecretFieldsOf(st *meta.State) redact.Fields {
 	return spec.Names
 }
 
-// SecretFields implements api.SecretFields.
+// SecretFields implements api.Settings.
 func (d declared) SecretFields() []string { return SecretFieldsOf(d.Meta.State()) }
 
 // secretFields includes the names of the request, whose differences must not show a value that it declares secret.
@@ -79,13 +78,6 @@ func (d declared) secretFields() redact.Fields {
 
 func (d declared) secretFieldsKind() *apply.Kind {
 	store := singleDocument(d, secretFieldsKind, parseSecretFields)
-	set := store.Set
-	store.Set = func(ctx context.Context, name string, spec secretFieldsSpec) error {
-		if err := d.require(feature.Version12, "declaring secret fields"); err != nil {
-			return err
-		}
-		return set(ctx, name, spec)
-	}
 	store.Review = func(_ context.Context, _ string, before, after secretFieldsSpec) (review apply.Review, _ error) {
 		if i := slices.IndexFunc(before.Names, func(name string) bool { return !redact.Fields(after.Names).Declares(name) }); i >= 0 {
 			review.Risk = "viewers and exports would show the values of " + before.Names[i]

@@ -11,10 +11,9 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/access"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-// Access returns a node's anonymous role. A node of version 1.0 has no limit, and earlier ones may lack the setting.
+// Access returns a node's anonymous role.
 func (r *Report) Access() access.Node {
 	return access.Node{
 		Configured: cmp.Or(auth.Role(r.Settings["http.auth.anonymous"]), auth.Admin),
@@ -60,7 +59,7 @@ func (b *Backend) SecurityState(ctx context.Context) (v1.Security, error) {
 
 // CloseCluster implements api.Security with one log entry.
 func (b *Backend) CloseCluster(ctx context.Context) error {
-	if err := b.require(feature.Version11, "closing the cluster"); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return err
 	}
 	ctx, tx := b.Documents.Begin(ctx)
@@ -78,8 +77,5 @@ func (b *Backend) CloseCluster(ctx context.Context) error {
 
 // OpenAPI implements api.Security.
 func (b *Backend) OpenAPI(ctx context.Context, role auth.Role) error {
-	if err := b.require(feature.Version11, "opening the cluster"); err != nil {
-		return err
-	}
 	return b.changeDocument(ctx, access.Kind, access.Kind, replace(access.Limit{Anonymous: role, Declared: true}.Text()))
 }

@@ -12,12 +12,11 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
-// ListSensors implements api.SensorLister.
+// ListSensors implements api.Fleet.
 func (b *Backend) ListSensors(ctx context.Context) (list v1.SensorList, err error) {
 	inventory, err := b.sensorInventory(ctx)
 	if err != nil {
@@ -47,7 +46,7 @@ func (b *Backend) ListSensors(ctx context.Context) (list v1.SensorList, err erro
 }
 
 func (b *Backend) sensorInventory(ctx context.Context) (sum sensor.Inventory, err error) {
-	if err := b.require(feature.Version11, "listing sensors"); err != nil {
+	if _, err := b.fleetShards(); err != nil {
 		return sum, err
 	}
 	parts, err := b.Shards.QueryAll(ctx, sensor.Component, sensor.InventoryQuery(clock.Micros(time.Now())))

@@ -8,7 +8,6 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
@@ -25,21 +24,8 @@ func (d declared) sensorKind() *apply.Kind {
 }
 
 func (d declared) declareSensor(ctx context.Context, name string, declaration sensor.Declaration) error {
-	if err := d.require(feature.Version11, "declaring sensors"); err != nil {
-		return err
-	}
 	if err := declaration.Validate(); err != nil {
 		return apply.Invalid("spec", "%v", err)
-	}
-	if declaration.ResetAt != "" {
-		if err := d.require(feature.Version12, "reset_at"); err != nil {
-			return err
-		}
-	}
-	if declaration.FromMetadata {
-		if err := d.require(feature.Version13, "from_metadata"); err != nil {
-			return err
-		}
 	}
 	text, err := sensor.Encode(declaration, time.Now())
 	if err != nil {

@@ -23,7 +23,7 @@ func union(lists ...[]string) []string {
 }
 
 func (g *groupEditor) readHolders(ctx context.Context) (map[string][]string, error) {
-	if g.holders != nil || g.offline() || !g.current() {
+	if g.holders != nil || g.offline() {
 		return g.holders, nil
 	}
 	parts, err := g.Shards.QueryAll(ctx, ownership.Kind, nil)

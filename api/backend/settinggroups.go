@@ -13,7 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -274,19 +273,12 @@ func (g *groupEditor) review(ctx context.Context, name string, before, after gro
 			compared[key] = true
 			if rules.ShortensOnMove(old, next) {
 				keep = min(keep, shortestKeep(rules, next))
-				review.Risk = "devices such as " + id + " get a shorter retention, which permanently deletes readings"
-				if g.Meta.State().Feature >= feature.Version12 {
-					review.Risk += " after seven days"
-				}
+				review.Risk = "devices such as " + id + " get a shorter retention, which permanently deletes readings after seven days"
 			}
 		}
 	}
 	review.Risk = withWarnings(review.Risk, g.expiryWarnings(ctx, keep))
-	switch risk := g.reported[name]; {
-	case risk == "":
-	case g.Meta.State().Meanings().FewerConfirmations:
-		review.Warnings = append(review.Warnings, risk)
-	default:
+	if risk := g.reported[name]; risk != "" {
 		review.Risk = strings.TrimPrefix(review.Risk+"; "+risk, "; ")
 	}
 	if len(unknown) > 0 {

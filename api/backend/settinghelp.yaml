@@ -62,11 +62,6 @@ sensor:
     sensor: temperature
     type: measurement
     unit: °C
-compatibility:
-  description: The meanings of earlier releases that the cluster keeps
-  guide: reference/compatibility.md
-  example: |
-    skip_missing_values: true
 endpoint:
   description: The public address of the cluster
   guide: getting-started/production.md

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"time"
 
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -18,7 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/notify"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
@@ -85,7 +83,7 @@ func (d declared) ruleKind() *apply.Kind {
 	return apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
 		Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
 			func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
-		Set: d.setRule, Delete: d.RemoveHealthRule, Review: d.reviewRule, Rename: d.renameRule, Selectors: []string{"devices"},
+		Set: d.setRule, Delete: d.RemoveHealthRule, Rename: d.renameRule, Selectors: []string{"devices"},
 	})
 }
 
@@ -232,35 +230,7 @@ func (d declared) setRule(ctx context.Context, name string, definition v1.RuleDe
 	})
 }
 
-// surveyReserve is the time of a request that surveys leave for the commit. Each reads all devices, and yields only warnings.
-const surveyReserve = 35 * time.Second
-
-// reviewRule checks a rule against the devices until the shards can answer the query of reviewRules.
-func (d declared) reviewRule(ctx context.Context, name string, _, _ v1.RuleDefinition) (review apply.Review, _ error) {
-	if d.current() || d.mode == apply.Literal {
-		return review, nil
-	}
-	for _, r := range d.storedRules(ctx, name) {
-		if d.groups.fills(r.Devices) { // the survey would find no device yet
-			continue
-		}
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < surveyReserve {
-			review.Warnings = []string{"not checked against the devices, for lack of time: apply fewer changes at once to check it"}
-			continue
-		}
-		survey, err := d.survey(ctx, r.Rule)
-		if err != nil {
-			return review, err
-		}
-		review.Warnings = survey.Warnings(r.Rule)
-	}
-	return review, nil
-}
-
 func (d declared) setRetention(ctx context.Context, _ string, spec retentionSpec) error {
-	if err := d.require(feature.Analytics, "setting retention rules"); err != nil {
-		return err
-	}
 	text := ""
 	for i, rule := range spec.Rules {
 		path := fmt.Sprint("spec.rules.", i)

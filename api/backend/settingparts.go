@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/people"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
@@ -79,9 +78,3 @@ func (p *SettingParts) sensors() settings.Kind {
 }
 
 func (p *SettingParts) teams() settings.Kind { return p.People.Teams() }
-
-// meaningDocuments only validates in Use, because its readers take the document from the same state as the feature level.
-func meaningDocuments() settings.Kind {
-	validate := func(texts map[string]string) error { return meaning.Check(texts, meaning.Kind) }
-	return settings.Kind{Name: meaning.Kind, Max: 1, BytesMax: meaning.BytesMax, Check: meaning.Check, Use: validate}
-}

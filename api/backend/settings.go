@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // SettingServices own the kinds of settings that the Backend does not.
@@ -51,14 +50,11 @@ func (b *Backend) DeclaredSettings(services SettingServices) api.Settings {
 	return declared{Backend: b, services: services}
 }
 
-// current reports whether the cluster records owners and renames, and its shards can review rules.
-func (b *Backend) current() bool { return b.Meta.State().Feature >= feature.Version11 }
-
 // offline reports whether the backend only validates settings, and has no cluster.
 func (b *Backend) offline() bool { return b.Shards == nil }
 
 // OfflineSettings returns a backend without devices or nodes. Only its Kinds and Plan may be called.
-func OfflineSettings(group settings.Group, documents *settings.Settings, services SettingServices) api.SettingsReview {
+func OfflineSettings(group settings.Group, documents *settings.Settings, services SettingServices) api.Settings {
 	b := &Backend{Config: Config{ShadowBytesMax: math.MaxInt32}, Deps: Deps{Meta: loneGroup{group}, Documents: documents}}
 	return declared{Backend: b, services: services}
 }
@@ -79,7 +75,7 @@ func (d declared) allKinds() apply.Kinds { return d.begin(&v1.ApplyRequest{}, ap
 
 func (d declared) Kinds() (list []v1.SettingKind) {
 	for _, k := range d.allKinds() {
-		k.Owners = d.current()
+		k.Owners = true
 		list = append(list, withHelp(k.SettingKind))
 	}
 	return list
@@ -151,10 +147,7 @@ func (d declared) run(ctx context.Context, req *v1.ApplyRequest, mode apply.Mode
 	}
 	result, err := apply.Run(ctx, d.Documents, func() apply.Session {
 		attempt := d.begin(req, mode)
-		return apply.Session{
-			Kinds: attempt.kinds(), Mode: mode, Current: d.current(), Review: attempt.review,
-			LiteralReferences: d.Meta.State().Meanings().LiteralReferences,
-		}
+		return apply.Session{Kinds: attempt.kinds(), Mode: mode, Review: attempt.review}
 	}, req)
 	return result, refused(err)
 }

@@ -17,7 +17,7 @@ import (
 // query. After the timeout, it returns the shards that are behind, and the error of one that is unavailable.
 func (b *Backend) awaitShards(ctx context.Context, check *shard.CopyCheck, timeout time.Duration) ([]telemetry.ShardID, error) {
 	state := b.Meta.State()
-	if state.Shards == 0 || state.Feature < check.Level {
+	if state.Shards == 0 {
 		return nil, nil
 	}
 	want := check.Answer(state)

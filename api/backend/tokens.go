@@ -9,12 +9,10 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -50,25 +48,11 @@ func (b *Backend) CreateToken(ctx context.Context, req v1.TokenRequest) (out v1.
 		return out, kindError{err, v1.ErrInvalid}
 	}
 	if req.Scope != nil {
-		if err := b.require(feature.Version11, "limiting tokens"); err != nil {
-			return out, err
-		}
-		if err := b.require(feature.Version12, "tokens that manage groups or name consumers"); err != nil && len(req.Scope.Manage)+len(req.Scope.Consumers) > 0 {
-			return out, err
-		}
-		if slices.ContainsFunc(req.Scope.Allow, auth.Permission.NeedsGrant) {
-			if err := b.require(feature.Version13, "tokens with the actions watch and publish"); err != nil {
-				return out, err
-			}
-		}
 		if err := t.Restrict(*req.Scope); err != nil {
 			return out, kindError{err, v1.ErrInvalid}
 		}
 	}
 	if req.AWS {
-		if err := feature.Require(b.Meta.State().Feature, feature.AccessKeys, "AWS access keys"); err != nil {
-			return out, kindError{err, v1.ErrConflict}
-		}
 		if err := token.Keyring(b.Deps.Authority.Secrets()).Seal(&t, secret); err != nil {
 			return out, kindError{err, v1.ErrConflict}
 		}

@@ -20,7 +20,7 @@ func (b *Backend) PublishAs(ctx context.Context, r *http.Request, open func() bo
 	return b.PublishMessage(ctx, r, &api.TopicMessage{Topic: topic, Payload: payload, QoS: qos, Retain: retain, MaySend: open, MayPublish: open})
 }
 
-// PublishMessage implements api.Publisher.
+// PublishMessage implements api.Topics.
 func (b *Backend) PublishMessage(ctx context.Context, r *http.Request, msg *api.TopicMessage) error {
 	m := b.MQTT()
 	switch {

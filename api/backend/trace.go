@@ -130,7 +130,7 @@ func whySilent(asked bool, a *noderpc.Answer[nodeTrace]) string {
 	case !asked:
 		return "is not connected"
 	case errors.Is(a.Err, noderpc.ErrUnknown):
-		return "is starting or runs an older version"
+		return "is starting"
 	case errors.Is(a.Err, context.DeadlineExceeded):
 		return fmt.Sprintf("did not respond within %v", traceMax)
 	case a.Err != nil:

@@ -8,7 +8,6 @@ import (
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/wideview"
 )
 
@@ -25,9 +24,6 @@ func (d declared) viewKind() *apply.Kind {
 }
 
 func (d declared) declareView(ctx context.Context, name string, view wideview.View) error {
-	if err := d.require(feature.Version13, "declaring views"); err != nil {
-		return err
-	}
 	if err := wideview.CheckName(name); err != nil {
 		return apply.Invalid("name", "%v", err)
 	}

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
@@ -29,10 +27,6 @@ func (c *Client) DeleteReadings(ctx context.Context, device, sensor string, from
 	query.Del("limit")
 	query.Set("sensor", sensor)
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodDelete, path: devicePath(device) + "/readings", query: query, once: true})
-	var answer *Error
-	if errors.As(err, &answer) && answer.Status == http.StatusMethodNotAllowed {
-		return fmt.Errorf("the node runs an older version that cannot delete readings: upgrade the cluster (%w)", err)
-	}
 	return err
 }
 

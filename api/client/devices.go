@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"net/url"
@@ -130,9 +129,6 @@ func overDevicesIn[T any](devices []string, parts bool, fetch func(ids, cursor s
 			for row, err := range walk(func(cursor string) ([]T, string, error) {
 				rows, missing, next, err := fetch(ids, cursor)
 				unknown = append(unknown, missing...)
-				if errors.Is(err, v1.ErrNotFound) { // an unknown device is no error, so it is the route
-					err = fmt.Errorf("the node runs an older version without multi-device queries: use another node, or upgrade it (%w)", err)
-				}
 				return rows, next, err
 			}) {
 				if !yield(row, err) || err != nil {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 
@@ -37,11 +36,7 @@ func (c *Client) Apply(ctx context.Context, req v1.ApplyRequest) (v1.ApplyResult
 // Plan is a dry run of Apply for callers who may only read. It compares secrets only for callers who may change them.
 func (c *Client) Plan(ctx context.Context, req v1.ApplyRequest) (v1.ApplyResult, error) {
 	req.DryRun = true
-	result, err := sendRepeatable[v1.ApplyResult](ctx, c, http.MethodPost, settingsPath+"/plan", req)
-	if problem, ok := errors.AsType[*Error](err); ok && problem.Status == http.StatusMethodNotAllowed { // release 1.0
-		return c.Apply(ctx, req)
-	}
-	return result, err
+	return sendRepeatable[v1.ApplyResult](ctx, c, http.MethodPost, settingsPath+"/plan", req)
 }
 
 // WithWarnings returns a client that passes the consequences of changing a single setting to warn. It shares the connections of c.
@@ -63,10 +58,4 @@ func (c *Client) passWarnings(header http.Header) {
 func (c *Client) putText(ctx context.Context, path string, text []byte) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPut, path: path, body: text, header: http.Header{"Content-Type": {"application/yaml"}}})
 	return err
-}
-
-// TelemetryCompatibility returns the earlier meanings that apply to writers of tables. It needs only the right to send telemetry.
-// Nodes before version 1.3 lack the route.
-func (c *Client) TelemetryCompatibility(ctx context.Context) (v1.TelemetryCompatibility, error) {
-	return get[v1.TelemetryCompatibility](ctx, c, "/api/v1/telemetry/compatibility", nil)
 }

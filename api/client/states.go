@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"time"
 
@@ -26,11 +24,6 @@ func (c *Client) States(ctx context.Context, q StatesQuery) iter.Seq2[v1.StateIn
 	readings := ReadingsQuery{Sensor: q.Sensor, From: q.From, To: q.To, Page: q.Page, Include: q.Include}
 	return walk(func(cursor string) ([]v1.StateInterval, string, error) {
 		l, err := get[v1.StateIntervalList](ctx, c, devicePath(q.Device)+"/states", readings.values(cursor))
-		if errors.Is(err, v1.ErrNotFound) {
-			if _, deviceErr := c.Device(ctx, q.Device); deviceErr == nil {
-				err = fmt.Errorf("the node runs an older version without state timelines: use another node, or upgrade it (%w)", err)
-			}
-		}
 		return l.States, l.Next, err
 	})
 }

@@ -24,11 +24,8 @@ func alertPages() []page {
 		{pattern: "POST /alerts/{id}/ack", role: auth.Operator, title: "Alert", handle: acknowledge},
 		{pattern: "POST /alerts/{id}/normal", role: auth.Operator, title: "Alert", handle: markNormal},
 
-		// The addresses of earlier releases, which are also in sent notifications.
-		{pattern: "GET /anomalies", role: auth.Viewer, title: "Alerts", section: "/alerts", handle: listAnomalies},
-		{pattern: "GET /anomalies/{id}", role: auth.Viewer, title: "Alert", section: "/alerts", handle: showAlert},
-		{pattern: "POST /anomalies/{id}/ack", role: auth.Operator, title: "Alert", section: "/alerts", handle: acknowledge},
-		{pattern: "POST /anomalies/{id}/normal", role: auth.Operator, title: "Alert", section: "/alerts", handle: markNormal},
+		// Notifications that have been sent link to this address.
+		{pattern: "GET /anomalies/{id}", role: auth.Viewer, title: "Alert", section: "/alerts", handle: redirectToAlert},
 	}
 }
 
@@ -114,14 +111,8 @@ func listAlerts(v *visit) (answer, error) {
 	return view{template: "alerts", data: data}, err
 }
 
-// listAnomalies translates the parameters of the former inbox, which began with open and closed alerts.
-func listAnomalies(v *visit) (answer, error) {
-	query := v.r.URL.Query()
-	query.Set("state", cmp.Or(query.Get("show"), "all"))
-	query.Set("order", "time")
-	query.Del("show")
-	v.r.URL = &url.URL{Path: "/alerts", RawQuery: query.Encode()}
-	return listAlerts(v)
+func redirectToAlert(v *visit) (answer, error) {
+	return seeOther{to: "/alerts/" + url.PathEscape(v.r.PathValue("id"))}, nil
 }
 
 // acknowledgeAlerts acts on the selected rows, or on all open alerts that match the filters in the URL.

@@ -72,8 +72,8 @@ func TestAlertsAreFilteredByTheURL(t *testing.T) {
 		"/alerts?kind=model":                          {"No matching alerts"},
 		"/alerts?to=1970-01-01T00:00:03":              {"2 open alerts"},
 		"/alerts?state=closed":                        {"The database is unavailable", "!Acknowledge all"},
-		"/anomalies?show=open&device=d7":              {"1 open alert ", `action="/alerts?device=d7`},
-		"/anomalies?source=forest":                    {"No matching alerts"},
+		"/alerts?device=d7":                           {"1 open alert ", `action="/alerts?device=d7`},
+		"/alerts?source=forest":                       {"No matching alerts"},
 	} {
 		b.get(path).has(http.StatusOK, want...)
 	}

@@ -47,7 +47,7 @@ func (p panel) addAppearance(query url.Values) {
 }
 
 // Styled reports whether the panel has a size, a threshold or a right axis.
-func (p panel) Styled() bool { return dashboard.NeedsVersion13(p.Panel) }
+func (p panel) Styled() bool { return dashboard.Styled(p.Panel) }
 
 // WidthChoice describes the select element for the width.
 func (p panel) WidthChoice() selection {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/httpauth"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -23,9 +22,6 @@ type Config struct {
 	Nodes func() []Node
 	// SignOn is nil without an identity provider.
 	SignOn SingleSignOn
-	// LoginEnder extends SignOn, and Narrowing extends the API. Each may be nil.
-	LoginEnder loginEnder
-	Narrowing  narrowingAPI
 }
 
 // Node has a console, too.
@@ -63,8 +59,6 @@ func New(logger *slog.Logger, cfg Config, api API) (*Console, error) {
 	if err != nil {
 		return nil, fmt.Errorf("derive cookie key: %w", err)
 	}
-	cfg.LoginEnder = ability.Of(cfg.LoginEnder, cfg.SignOn)
-	cfg.Narrowing = ability.Of(cfg.Narrowing, api)
 	c := &Console{logger: logger, cfg: cfg, api: api, cookies: jar, mux: http.NewServeMux(), pages: map[string]*page{}}
 	for _, p := range pages() {
 		c.add(p)

@@ -137,9 +137,6 @@ func showDevice(v *visit) (answer, error) {
 	return view{template: "device", title: p.ID, data: p}, nil
 }
 
-// StatesMax is the limit on distinct texts of a sensor.
-func (devicePage) StatesMax() int { return telemetry.StatesMax }
-
 // GroupChoices lists the attributes by which the fleet can be grouped, with the site first.
 func (p devicePage) GroupChoices() (names []string) {
 	for _, a := range p.Attributes {

@@ -60,7 +60,7 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 	s := newSite(t, auth.Viewer)
 	s.cluster.Insert("pump-1", store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1})
 	b := s.browser(auth.Operator)
-	b.get("/anomalies").has(http.StatusOK, "No matching alerts")
+	b.get("/alerts?state=all").has(http.StatusOK, "No matching alerts")
 	for i, c := range []struct {
 		telemetry.Anomaly
 		want []string
@@ -76,10 +76,10 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 	} {
 		c.ID, c.Opened, c.Severity = fmt.Sprint("0-1-", i), 2e6, 60
 		s.cluster.AddAnomaly(v1.EventOpened, c.Anomaly)
-		b.get("/anomalies/"+c.ID).has(http.StatusOK, c.want...)
+		b.get("/alerts/"+c.ID).has(http.StatusOK, c.want...)
 	}
 	b.post("/devices/pump-1/maintenance", url.Values{"for": {"soon"}}).has(http.StatusBadRequest, "4h or 7d")
-	s.browser(auth.Viewer).post("/anomalies/0-1-0/normal", nil).has(http.StatusForbidden)
+	s.browser(auth.Viewer).post("/alerts/0-1-0/normal", nil).has(http.StatusForbidden)
 }
 
 func ruleAlert(detail string) telemetry.Anomaly {

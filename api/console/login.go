@@ -102,8 +102,8 @@ func logIn(v *visit) (answer, error) {
 func logOut(v *visit) (answer, error) {
 	notice := "You are logged out."
 	credential, _ := v.console.cookies.get(v.r, loginCookie, clock.Now())
-	if ender := v.console.cfg.LoginEnder; ender != nil {
-		if err := ender.End(v.ctx(), credential); err != nil {
+	if signOn := v.console.cfg.SignOn; signOn != nil {
+		if err := signOn.End(v.ctx(), credential); err != nil {
 			notice = "This browser is logged out, but your other logins could not be ended: " + err.Error()
 		}
 	}

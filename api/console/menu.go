@@ -90,18 +90,8 @@ func (f *frame) allowed(group *menuGroup) (out []link) {
 
 // inScope hides the entries whose routes the API refuses to a visitor with device groups.
 func (f *frame) inScope(path string) bool {
-	if server := f.console.cfg.Narrowing; server != nil && server.HasNarrowAccess(f.who.Scope) {
-		return slices.Contains(narrowEntries, path)
-	}
 	return !f.who.Scope.HasGroups() || slices.Contains(teamEntries, path)
 }
-
-// narrowingAPI is an optional part of API.
-type narrowingAPI interface {
-	HasNarrowAccess(*auth.Scope) bool
-}
-
-var narrowEntries = []string{"/devices", "/explore", "/alerts"}
 
 var teamEntries = []string{"/devices", "/dashboards", "/explore", "/quarantine", "/alerts", "/rules", "/notifications"}
 

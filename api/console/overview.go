@@ -168,7 +168,8 @@ func showOverview(v *visit) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Alarms, o.Tiles = alarm.OrTexts(o.Status.AlarmDetails, o.Status.Alarms), o.Shards
+	o.Alarms = o.Status.AlarmDetails
+	o.Tiles = o.Shards
 	o.MoreAlarms = max(0, len(o.Alarms)-alarmsShown)
 	o.Status.Notices = slices.DeleteFunc(slices.Clone(o.Status.Notices), func(notice string) bool {
 		exposure := strings.Contains(notice, "http.auth.anonymous")

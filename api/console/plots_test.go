@@ -72,7 +72,7 @@ func TestTimesInTextsBecomeElements(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
-	siteWith(t, v1.Status{ClusterID: "c", Alarms: []string{"gateway g has been offline since 2026-01-23T15:24:46Z"}}).get("/").has(http.StatusOK, element)
+	siteWith(t, v1.Status{ClusterID: "c", AlarmDetails: []v1.Alarm{{Text: "gateway g has been offline since 2026-01-23T15:24:46Z"}}}).get("/").has(http.StatusOK, element)
 }
 
 func TestOverviewShowsFullnessAndPromisesNoSecondLoss(t *testing.T) {

@@ -11,10 +11,6 @@ func sitePages() []page {
 	return []page{
 		{pattern: "GET /gateways", role: auth.Viewer, title: "Gateways", handle: listSites},
 		{pattern: "GET /gateways/{id}", role: auth.Viewer, title: "Gateway", handle: showSite},
-
-		// The addresses of earlier releases.
-		{pattern: "GET /sites", role: auth.Viewer, title: "Gateways", section: "/gateways", handle: listSites},
-		{pattern: "GET /sites/{id}", role: auth.Viewer, title: "Gateway", section: "/gateways", handle: showSite},
 	}
 }
 

@@ -25,8 +25,8 @@ func TestSitesInTroubleComeFirstAndTheirTextIsEscaped(t *testing.T) {
 		Problems: []string{"<b>modbus"}, Losses: []v1.SiteLoss{{Reason: "dropped", Messages: 4321, Detail: "<u>"}},
 	}}
 	b := newSite(t, auth.Viewer, func(b *api.Backend) { b.Sites = fixedSites{list: list} }).browser(auth.None)
-	if page := b.get("/sites").has(http.StatusOK, "12,345", "&lt;i&gt;").body; strings.Index(page, "/gateways/b") > strings.Index(page, "/gateways/a") {
+	if page := b.get("/gateways").has(http.StatusOK, "12,345", "&lt;i&gt;").body; strings.Index(page, "/gateways/b") > strings.Index(page, "/gateways/a") {
 		t.Error("the site with an alert is not listed first")
 	}
-	b.get("/sites/b").has(http.StatusOK, "&lt;b&gt;modbus", "4,321", "&lt;u&gt;")
+	b.get("/gateways/b").has(http.StatusOK, "&lt;b&gt;modbus", "4,321", "&lt;u&gt;")
 }

@@ -16,10 +16,7 @@ type SingleSignOn interface {
 	Begin(ctx context.Context, callback string) (address string, pending url.Values, err error)
 	// Finish turns the provider's redirect into a bearer credential. pending is empty if the browser has none.
 	Finish(r *http.Request, pending url.Values) (credential string, expires time.Time, err error)
-}
-
-// loginEnder is a SingleSignOn that can invalidate a credential on all nodes.
-type loginEnder interface {
+	// End invalidates a credential on all nodes.
 	End(ctx context.Context, credential string) error
 }
 

@@ -20,7 +20,6 @@ const (
 	CauseInactive       Cause = "inactive"
 	CauseSilent         Cause = "silent"
 	CauseStaleSensor    Cause = "stale_sensor"
-	CauseTextsLost      Cause = "texts_lost"
 )
 
 // Diagnosis answers GET /api/v1/diagnosis.

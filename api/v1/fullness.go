@@ -45,14 +45,8 @@ type Storage struct {
 	RetentionRules int    `json:"retention_rules,omitempty" doc:"number of retention rules, which can expire readings earlier"`
 }
 
-// SurvivesZoneLoss reports whether writes would continue if a zone were lost now. Nodes up to version 1.2 report no tolerance,
-// so their placement counts if all nodes are up.
-func (s *Status) SurvivesZoneLoss() bool {
-	if s.Tolerance != "" {
-		return s.Tolerance == ToleratesZone
-	}
-	return s.ZoneSafe && !s.hasNodeDown()
-}
+// SurvivesZoneLoss reports whether writes would continue if a zone were lost now.
+func (s *Status) SurvivesZoneLoss() bool { return s.Tolerance == ToleratesZone }
 
 // WriteRisk says which further loss would stop writes. It is empty if none would, if the tolerance is unknown, and for an intact
 // cluster that is too small to be zone safe, which has an alarm instead.

@@ -174,9 +174,8 @@ type Reading struct {
 	Score   float32           `json:"score" example:"0.13"`
 	Quality telemetry.Quality `json:"quality,omitempty" doc:"bit set: 1 receive time used, 2 future timestamp, 4 detector warming up, 8 boolean, 16 bad quality, 32 text, 64 device clock not set, 128 imported while the feed had consumers"`
 
-	Text     *string          `json:"text,omitempty" doc:"text state; value is null"`
-	Status   telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain,invalid" doc:"quality reported by the source, or with include=bad invalid for a number that its declaration excludes; absent if good"`
-	Overflow bool             `json:"overflow,omitempty" doc:"only in states: the sensor has exceeded the limit on distinct texts, so new ones are stored as (other)"`
+	Text   *string          `json:"text,omitempty" doc:"text state; value is null"`
+	Status telemetry.Status `json:"status,omitempty" enum:"bad,stale,uncertain,invalid" doc:"quality reported by the source, or with include=bad invalid for a number that its declaration excludes; absent if good"`
 
 	Condition string `json:"condition,omitempty" enum:"invalid,absent,overdue" doc:"only in latest values: why the value is not in force. It is outside its declared range, null or an error code has followed it, or it is older than three declared intervals"`
 	Unit      string `json:"unit,omitempty" doc:"only in latest values: the declared unit"`
@@ -194,9 +193,8 @@ type Device struct {
 	Outputs    []string          `json:"outputs,omitempty" doc:"the sensors in latest that are outputs of trained models"`
 	Anomalies  []Anomaly         `json:"anomalies,omitempty" doc:"open anomalies"`
 	// MaintenanceUntil is absent when none is under way.
-	MaintenanceUntil *Time `json:"maintenance_until,omitempty" doc:"anomalies are suppressed until this time"`
-	// Health is absent in answers of earlier versions.
-	Health *Health `json:"health,omitempty"`
+	MaintenanceUntil *Time   `json:"maintenance_until,omitempty" doc:"anomalies are suppressed until this time"`
+	Health           *Health `json:"health,omitempty"`
 }
 
 // Quarantined is one message that could not be taken as telemetry.

@@ -14,7 +14,7 @@ type SettingKind struct {
 	Single   bool      `json:"single,omitempty" doc:"a cluster has at most one, named default"`
 	Text     bool      `json:"text,omitempty" doc:"spec is a string with a YAML document"`
 	Secrets  []string  `json:"secrets,omitempty" doc:"fields of spec that take references: {env: NAME}, {file: PATH} or {value: TEXT}"`
-	Owners   bool      `json:"owners,omitempty" doc:"owners are recorded; false until an upgrade from 1.0 is finished"`
+	Owners   bool      `json:"owners,omitempty" doc:"owners are recorded; always true"`
 
 	Description string         `json:"description,omitempty"`
 	Guide       string         `json:"guide,omitempty" example:"guides/rules.md" doc:"page of the manual"`
@@ -54,12 +54,6 @@ type Setting struct {
 // SettingList answers GET /api/v1/settings/{kind}.
 type SettingList struct {
 	Settings []Setting `json:"settings" nullable:"false"`
-}
-
-// TelemetryCompatibility answers GET /api/v1/telemetry/compatibility.
-type TelemetryCompatibility struct {
-	SkipMissingValues bool `json:"skip_missing_values" doc:"a client that converts a table to messages omits missing values, instead of sending null"`
-	UnlimitedTexts    bool `json:"unlimited_texts" doc:"the cluster stores any number of distinct texts per sensor"`
 }
 
 // ApplyRequest is the body of POST /api/v1/settings.

@@ -5,7 +5,7 @@ import "github.com/sluice-iot/sluice/telemetry"
 // Usage is what fills the memory and the disks of the nodes.
 type Usage struct {
 	Nodes   []NodeUsage        `json:"nodes"`
-	Missing []telemetry.NodeID `json:"missing,omitempty" doc:"nodes that did not answer, or run an earlier version"`
+	Missing []telemetry.NodeID `json:"missing,omitempty" doc:"nodes that did not answer"`
 }
 
 // NodeUsage is the usage of one node. Each list has the largest kind first.

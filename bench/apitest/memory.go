@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"strconv"
@@ -43,6 +44,7 @@ type Cluster struct {
 	attributes  map[string]v1.DeviceAttributes
 	maintenance map[string]int64
 	target      float64
+	endAfter    time.Duration
 	ranges      map[string]v1.SensorRange
 	puts        map[[16]byte]putAnswer
 	next        int
@@ -110,13 +112,18 @@ func (i ingest) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	if h := i.c.hook().Publish; h != nil && h(p, done) {
 		return
 	}
-	r := i.c.apply(p.Payload, p.Received)
+	r := i.c.apply(p.JSON(), p.Received)
 	if p.Token && r.Applied+r.Duplicate+r.Quarantined > 0 {
 		i.c.mu.Lock()
 		r.Writes = []telemetry.Write{{Index: i.c.counts.Received}}
 		i.c.mu.Unlock()
 	}
 	done(r)
+}
+
+// PublishUnannounced equals Publish, because the cluster has no subscribers.
+func (i ingest) PublishUnannounced(p *telemetry.Publish, done func(telemetry.Result)) {
+	i.Publish(p, done)
 }
 
 // message is the part of a telemetry object that this backend understands.
@@ -359,6 +366,11 @@ func (c *Cluster) Devices(_ context.Context, q api.DeviceQuery) ([]v1.Device, er
 	return found, nil
 }
 
+// SortedDevices fulfils api.Reader. The devices have no health fields, so every order is invalid.
+func (c *Cluster) SortedDevices(_ context.Context, _ api.DeviceQuery, order string) ([]v1.Device, []string, error) {
+	return nil, nil, fmt.Errorf("unknown order %q: %w", order, v1.ErrInvalid)
+}
+
 // subject is a device as expressions see it.
 type subject struct{ d *v1.Device }
 
@@ -465,6 +477,34 @@ func (c *Cluster) ReplayQuarantine(_ context.Context, id string, payload []byte)
 	return r, nil
 }
 
+// ReplayQuarantined fulfils api.Quarantine.
+func (c *Cluster) ReplayQuarantined(ctx context.Context, q api.QuarantineQuery) (result v1.QuarantineReplay, next *api.Position, err error) {
+	after, limit := q.After, q.Limit
+	q.After = nil
+	q.Limit = math.MaxInt
+	found, err := c.Quarantined(ctx, q)
+	for _, m := range slices.Backward(found) {
+		at := api.Position{Time: int64(m.Received), ID: m.ID}
+		if after != nil && !at.Before(*after) {
+			continue
+		}
+		if limit--; limit < 0 {
+			return result, after, nil
+		}
+		outcome, err := c.ReplayQuarantine(ctx, m.ID, nil)
+		if err != nil {
+			return result, nil, err
+		}
+		if outcome.Quarantined == 0 {
+			result.Replayed++
+		} else {
+			result.Kept++
+		}
+		after = &at
+	}
+	return result, nil, err
+}
+
 // DropQuarantine fulfils api.Quarantine.
 func (c *Cluster) DropQuarantine(_ context.Context, id string) error {
 	c.mu.Lock()
@@ -497,26 +537,15 @@ func (c *Cluster) Everything() api.Backend {
 	b.Holds = struct{ api.Holds }{}
 	b.Cleanup = struct{ api.Cleanup }{}
 	b.Configuration = struct{ api.Configuration }{}
-	b.Fleet = struct {
-		api.Fleet
-		api.Rules
-		api.AlertRules
-		api.SensorLister
-	}{}
+	b.Fleet = struct{ api.Fleet }{}
 	b.Database, b.Losses, b.Clients, b.Retained = struct{ api.Database }{}, struct{ api.Losses }{}, struct{ clients }{}, struct{ retained }{}
 	b.Policies = struct{ policies }{}
 	b.Credentials = struct{ devices }{}
 	b.Logins = struct{ logins }{}
 	b.Mappings = struct{ mappings }{}
 	b.Logs = struct{ api.Logs }{}
-	b.Tokens = struct {
-		tokens
-		api.Users
-	}{}
-	b.Retention = struct {
-		api.Retention
-		api.RetentionResumer
-	}{}
+	b.Tokens = struct{ tokens }{}
+	b.Retention = struct{ api.Retention }{}
 	b.DeviceTags = struct{ tags }{}
 	b.Alerts = struct{ api.Alerts }{}
 	b.Migration = struct{ api.Migration }{}
@@ -533,10 +562,7 @@ func (c *Cluster) Everything() api.Backend {
 	b.Upgrades = struct{ api.Upgrades }{}
 	b.Commands = struct{ api.Commands }{}
 	b.Shadows = struct{ api.Shadows }{}
-	b.Backups = struct {
-		api.Backups
-		api.BackupReports
-	}{}
+	b.Backups = struct{ api.Backups }{}
 	b.Messages = struct{ api.Messages }{}
 	b.Listeners = func() v1.Listeners { return v1.Listeners{HTTP: &v1.Listener{Host: "127.0.0.1", Port: 8080}} }
 	b.Traces = struct{ api.Traces }{}

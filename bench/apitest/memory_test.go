@@ -15,7 +15,7 @@ func TestEverythingHasAllParts(t *testing.T) {
 	parts := reflect.ValueOf(c.Everything())
 	for i := range parts.NumField() {
 		switch name := parts.Type().Field(i).Name; name {
-		case "Buckets", "Exports", "Guard", "Audit", "Gatherer", "Probes", "Pause", "Downloads", "PromQL", "TagTracker", "Sensors", "Memberships", "Abilities": // bring no routes
+		case "Buckets", "Exports", "Guard", "Audit", "Gatherer", "Probes", "Pause", "Downloads", "PromQL", "TagTracker", "Sensors", "Memberships": // bring no routes
 		default:
 			if parts.Field(i).IsNil() {
 				t.Errorf("it has no %s", name)

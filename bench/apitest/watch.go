@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Maintain fulfils api.Watch.
@@ -44,6 +45,23 @@ func (c *Cluster) Normal(_ context.Context, id string) error {
 	return nil
 }
 
+// MarkNormal fulfils api.Watch. The cluster has no rules, so an undo changes nothing.
+func (c *Cluster) MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error) {
+	done := make([]bool, len(list))
+	for i := range list {
+		done[i] = !undo && c.Normal(ctx, list[i].ID) == nil
+	}
+	return done, nil
+}
+
+// SetEndAfter fulfils api.Watch.
+func (c *Cluster) SetEndAfter(_ context.Context, after time.Duration) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endAfter = after
+	return nil
+}
+
 // Target fulfils api.Watch.
 func (c *Cluster) Target(_ context.Context, perMonth float64) error {
 	if !(perMonth > 0) {
@@ -75,6 +93,7 @@ func (c *Cluster) Settings(context.Context) (v1.WatchSettings, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := v1.WatchSettings{AlarmsPerDeviceMonth: v1.Float(c.target), Ranges: []v1.SensorRange{}}
+	out.EndAfter = v1.FormatEndAfter(c.endAfter)
 	for _, name := range slices.Sorted(maps.Keys(c.ranges)) {
 		out.Ranges = append(out.Ranges, c.ranges[name])
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -11,8 +10,8 @@ import (
 	"github.com/sluice-iot/sluice/bench/apitest"
 )
 
-// serveStates points commands at a device with states and bad values. change may alter each request.
-func serveStates(t *testing.T, change func(*http.Request)) {
+// serveStates points commands at a device with states and bad values.
+func serveStates(t *testing.T) {
 	cluster, err := apitest.New()
 	if err != nil {
 		t.Fatal(err)
@@ -25,10 +24,7 @@ func serveStates(t *testing.T, change func(*http.Request)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		change(r)
-		srv.Handler().ServeHTTP(w, r)
-	}))
+	web := httptest.NewServer(srv.Handler())
 	t.Cleanup(web.Close)
 	t.Setenv("SLUICE_API", web.URL)
 }
@@ -45,7 +41,7 @@ func wantOutput(t *testing.T, args string, wantCode int, texts ...string) {
 }
 
 func TestCommandsShowStatesAndBadValues(t *testing.T) {
-	serveStates(t, func(*http.Request) {})
+	serveStates(t)
 	wantOutput(t, "query d", 0, "heat", "!-999", "!NaN", "!\x1b")
 	wantOutput(t, "query d --format csv", 0, "score,quality\n", "!heat")
 	wantOutput(t, "query d --format csv --include text,bad", 0, "hvac,,0,32,heat,\n", "flow,-999,0,16,,bad\n", ",'=")
@@ -63,7 +59,7 @@ func TestCommandsShowStatesAndBadValues(t *testing.T) {
 }
 
 func TestDeleteReadingsCountsUntilConfirmed(t *testing.T) {
-	serveStates(t, func(*http.Request) {})
+	serveStates(t)
 	const command = "device delete-readings d --from @2 --to @4 --sensor "
 	wantOutput(t, command+"hvac", 0, "2 readings", "add --confirm")
 	wantOutput(t, command+"hvca --confirm", 1, "flow, hvac, status")
@@ -71,21 +67,4 @@ func TestDeleteReadingsCountsUntilConfirmed(t *testing.T) {
 	wantOutput(t, command+"hvac --confirm", 0, "deleted 2 readings")
 	wantOutput(t, command+"hvac --confirm", 0, "no readings match", "00:00:01", "00:00:04")
 	wantOutput(t, "device delete-readings d --sensor hvac --from @4 --to @4", 1, "exclusive")
-}
-
-func TestCommandsAgainstANodeWithoutStates(t *testing.T) {
-	serveStates(t, func(r *http.Request) {
-		switch {
-		case r.URL.Query().Has("include"):
-			r.URL.Path = "/api/v1/anomalies" // does not know the parameter
-		case strings.HasSuffix(r.URL.Path, "/states"):
-			r.URL.Path += "/missing"
-		case r.Method == http.MethodDelete:
-			r.Method = http.MethodPatch
-		}
-	})
-	wantOutput(t, "query d", 0, "2.5")
-	wantOutput(t, "device latest d", 0, "2.5")
-	wantOutput(t, "device timeline d --sensor flow", 1, "older version")
-	wantOutput(t, "device delete-readings d --sensor flow --from @0 --to now --confirm", 1, "older version")
 }

@@ -51,10 +51,8 @@ func writeCommand(b *strings.Builder, n *kong.Node, heading string) {
 		return
 	}
 	fmt.Fprintf(b, "\n%s %s\n\n%s", heading, n.FullPath(), markdownText.Replace(n.Help))
-	for _, tag := range [][2]string{{"role", "Role"}, {"formerly", "Alias"}} {
-		if n.Tag.Has(tag[0]) {
-			fmt.Fprintf(b, " %s: `%s`.", tag[1], n.Tag.Get(tag[0]))
-		}
+	if n.Tag.Has("role") {
+		fmt.Fprintf(b, " Role: `%s`.", n.Tag.Get("role"))
 	}
 	b.WriteString("\n")
 	for paragraph := range strings.SplitSeq(n.Detail, "\n\n") {

@@ -127,6 +127,14 @@ func (g *rolesAsked) Allow(_ *http.Request, need auth.Role) *httpauth.Refusal {
 
 func (g *rolesAsked) Who(*http.Request) auth.Principal { return auth.Principal{} }
 
+func (g *rolesAsked) Require(r *http.Request, need auth.Role) *httpauth.Refusal {
+	return g.Allow(r, need)
+}
+
+func (g *rolesAsked) Scope(*http.Request) *auth.Scope { return nil }
+
+func (g *rolesAsked) Prepare(r *http.Request, _ int64) *http.Request { return r }
+
 // brokerless names no MQTT address, so that commands that publish end before they connect to one.
 type brokerless struct{ api.Cluster }
 

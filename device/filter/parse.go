@@ -43,7 +43,6 @@ type parser struct {
 	operands   int
 	names      []token // of sensors
 	uses       uses
-	durations  []durationToken
 	readings   *Condition // set by ParseCondition
 	selector   bool       // set by ParseSelector
 }
@@ -269,7 +268,6 @@ func (p *parser) value(f field) (value, error) {
 		if err != nil || d < 0 {
 			return value{}, &Error{At: t.at + 1, Text: fmt.Sprintf("invalid duration %q: use -15m, -1h or -7d", t.text)}
 		}
-		p.durations = append(p.durations, durationToken{t, d})
 		p.advance()
 		return value{number: float64(p.now.Add(-d).UnixMicro()), numeric: true, relative: true}, nil
 	case seen:

@@ -56,7 +56,6 @@ func (s *Set) check() error {
 			return err
 		}
 	}
-	s.Where = filter.Portable(s.Where)
 	_, err := s.Compile(0)
 	return err
 }

@@ -47,15 +47,6 @@ func TestEveryReaderReturnsTextsOfAnyVariety(t *testing.T) {
 				return cl.CreateFeedConsumer(ctx, "erp", "earliest")
 			})
 		})
-		c.Must("writers learn that texts are unlimited", func() error {
-			return c.AskAny(func(ctx context.Context, cl *client.Client) error {
-				kept, err := cl.TelemetryCompatibility(ctx)
-				if err == nil && !kept.UnlimitedTexts {
-					return errors.New("unlimited_texts is false")
-				}
-				return err
-			})
-		})
 		var want []string
 		var body strings.Builder
 		for i := range 3000 {

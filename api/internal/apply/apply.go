@@ -39,10 +39,6 @@ const (
 type Session struct {
 	Kinds Kinds
 	Mode  Mode
-	// Current says that the cluster can record owners and renames.
-	Current bool
-	// LiteralReferences is the field of meaning.Set.
-	LiteralReferences bool
 	// Review returns the consequences of all changes together. Its context has the transaction with the resulting state.
 	Review func(context.Context, []Change) ([]v1.SettingEffect, error)
 }
@@ -235,7 +231,7 @@ func (p *plan) collectKind(ctx context.Context, k *Kind, steps map[string]*step)
 				continue
 			}
 			s.before = l.stored[s.oldName()]
-			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind, literalReferences: p.LiteralReferences, edit: p.Edit}
+			s.secrets = resolver{values: p.Secrets, blind: p.Mode == Blind, edit: p.Edit}
 			p.steps = append(p.steps, s)
 			p.claim(l, s)
 		}

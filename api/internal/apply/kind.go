@@ -132,7 +132,7 @@ func (all Kinds) find(name string) (*Kind, error) {
 		}
 		names = append(names, k.Name)
 	}
-	return nil, fmt.Errorf("unknown kind %.80q: use %s", name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("unknown kind %.80q: remove the setting, or use %s", name, strings.Join(names, ", "))
 }
 
 // Specs returns the settings of a kind by name, with their secrets.

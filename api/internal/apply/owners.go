@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -81,8 +80,6 @@ func (p *plan) checkOwner() error {
 		return nil
 	case p.Owner == v1.NoOwner || len(p.Owner) > ownerBytesMax || !validOwner.MatchString(p.Owner):
 		return Invalid("", "invalid owner %.140q: use up to %d letters, digits and . _ / -, other than %s", p.Owner, ownerBytesMax, v1.NoOwner)
-	case !p.Current:
-		return refusal{errors.New("owners need a finished upgrade: run sluice cluster upgrade"), v1.ErrConflict}
 	}
 	return nil
 }
@@ -96,7 +93,7 @@ func (p *plan) prunes(l *ledger, name string) bool {
 		return false
 	case p.Owner != "":
 		return slices.Contains(l.named[name], p.Owner)
-	case !l.kind.shared() || !p.Current:
+	case !l.kind.shared():
 		return l.named[name] == nil
 	case !applied && l.named[name] == nil:
 		p.warn(v1.SettingID{Kind: l.kind.Name, Name: name}, "kept, because no apply is recorded for it; sluice settings delete removes it")
@@ -162,9 +159,6 @@ func (p *plan) checkForeign(s *step, changes bool) error {
 }
 
 func (p *plan) recordOwners(ctx context.Context) error {
-	if !p.Current {
-		return nil
-	}
 	for _, l := range p.ledgers {
 		err := ownership.Change(ctx, p.documents, l.kind.Name, func(owners ownership.Owners) {
 			for _, s := range l.steps {

@@ -21,8 +21,6 @@ func (p *plan) planRename(ctx context.Context, l *ledger, s *step, steps map[str
 	case l.stored[from] == nil:
 	case l.stored[s.Name] != nil && (s.kind.store.Renaming == nil || !s.kind.store.Renaming(ctx, from, s.Name)):
 		p.warn(s.SettingID, "not renamed from "+from+", because both exist")
-	case !p.Current:
-		return Invalid(path, "renaming needs a finished upgrade: run sluice cluster upgrade")
 	default:
 		s.from = from
 		left[from] = true
@@ -33,9 +31,6 @@ func (p *plan) planRename(ctx context.Context, l *ledger, s *step, steps map[str
 // matchRenames turns a deletion and a creation into a rename if they, and no others, have the same spec. It reports whether
 // it found any.
 func (p *plan) matchRenames() bool {
-	if !p.Current {
-		return false
-	}
 	key := func(s *step, spec json.RawMessage) string {
 		return s.Kind + string(encode(decode(p.visible(s.kind, spec))))
 	}

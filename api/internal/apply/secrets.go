@@ -111,7 +111,6 @@ type resolver struct {
 	// blind replaces missing values with placeholders instead of stored secrets.
 	blind bool
 	// literalReferences expands only the variables of exports.
-	literalReferences bool
 	// warnings name the references that were not expanded.
 	warnings []string
 	// edit is v1.ApplyRequest.Edit.
@@ -172,7 +171,7 @@ func (r *resolver) texts(spec any, before json.RawMessage, stored func() map[str
 		literal := map[string]bool{}
 		resolved := redact.Reference.ReplaceAllStringFunc(text, func(reference string) string {
 			if _, known := literal[reference]; !known {
-				literal[reference] = r.isLiteral(reference, text, before)
+				literal[reference] = r.isLiteral(reference, before)
 			}
 			if literal[reference] {
 				return reference

@@ -36,8 +36,8 @@ func Thresholds(t *v1.PanelThresholds) []Threshold {
 	}
 }
 
-// NeedsVersion13 reports whether release 1.2 would drop some fields of a panel.
-func NeedsVersion13(p v1.Panel) bool {
+// Styled reports whether a panel has a size, a threshold or a right axis.
+func Styled(p v1.Panel) bool {
 	return p.Width != "" || p.Height != "" || p.Thresholds != v1.PanelThresholds{} || len(p.RightAxis) > 0
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -43,15 +42,4 @@ func checkBuckets(p *v1.Panel) error {
 	query.Set("agg", cmp.Or(p.Agg, DefaultAgg))
 	query.Set("step", cmp.Or(p.Step, "1h"))
 	return api.CheckBuckets(query)
-}
-
-// NeedsVersion11 reports whether release 1.0 would refuse a panel, or drop some of its fields.
-func NeedsVersion11(p v1.Panel) bool {
-	switch {
-	case p.Type == v1.PanelBars || len(BucketOptions(&p)) > 0:
-		return true
-	case Instant(p.Type):
-		return p.Agg != ""
-	}
-	return p.Unit != "" || p.Agg != "" && !slices.Contains(v1.Aggregates(), p.Agg)
 }

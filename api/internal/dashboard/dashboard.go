@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -71,11 +70,6 @@ func Check(texts map[string]string, name string) error {
 		}
 	}
 	return checkVariables(&d)
-}
-
-// Extended reports whether a dashboard has fields that need feature.Alerting.
-func Extended(d *v1.Dashboard) bool {
-	return len(d.Variables) > 0 || slices.ContainsFunc(d.Panels, func(p v1.Panel) bool { return p.Type != v1.PanelLines })
 }
 
 func checkTitle(title string) error {

@@ -172,15 +172,9 @@ func (f *Facts) ofDevice(known []v1.Reason) []v1.Reason {
 	return f.ofSensors()
 }
 
-// silenceMax is that of the device's shard. For one of an earlier release, it follows the most frequent sensor that has a declared interval.
-func (f *Facts) silenceMax() (limit time.Duration) {
-	if seconds := f.Device.Health.SilentAfter; seconds > 0 {
-		return time.Duration(min(float64(seconds), 1e9) * float64(time.Second))
-	}
-	for _, hold := range f.Holds {
-		limit = min(cmp.Or(limit, hold), hold)
-	}
-	return cmp.Or(limit, Recent)
+// silenceMax is the time after which the device's shard calls it silent.
+func (f *Facts) silenceMax() time.Duration {
+	return time.Duration(min(float64(f.Device.Health.SilentAfter), 1e9) * float64(time.Second))
 }
 
 // onlySubscribes reports whether the ID is that of a connected subscriber, which no operator has described as a device. A client
@@ -219,10 +213,6 @@ func (f *Facts) ofSensors() (out []v1.Reason) {
 			found = f.reason(v1.CauseStaleSensor, r.Time,
 				fmt.Sprintf("The sensor %s has had no good reading for %s, although the device reports.", r.Sensor, duration.Approximate(lag)),
 				"Check the probe, and whether the field was renamed. If it reports this rarely, declare its interval.")
-		case r.Overflow:
-			found = f.reason(v1.CauseTextsLost, r.Time,
-				fmt.Sprintf("The sensor %s has had more than %d distinct texts, so new ones are stored as %s.", r.Sensor, telemetry.StatesMax, telemetry.OtherState),
-				"Finish the upgrade: feature level 22 stores texts of any variety.")
 		default:
 			continue
 		}

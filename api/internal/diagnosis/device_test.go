@@ -14,7 +14,7 @@ func TestReasonsFollowTheStateOfADevice(t *testing.T) {
 	ago := func(d time.Duration) v1.Time { return v1.Time(now.Add(-d).UnixMicro()) }
 	device := func(seen, probe time.Duration) *v1.Device {
 		return &v1.Device{
-			Health: &v1.Health{State: "active", LastSeen: new(ago(seen))},
+			Health: &v1.Health{State: "active", LastSeen: new(ago(seen)), SilentAfter: 3600},
 			Latest: []v1.Reading{{Sensor: "battery", Time: ago(seen)}, {Sensor: "probe", Time: ago(probe)}},
 		}
 	}
@@ -30,7 +30,6 @@ func TestReasonsFollowTheStateOfADevice(t *testing.T) {
 		"refused":           {Facts{Trace: refused}, "[login_refused]"},
 		"admitted later":    {Facts{Trace: refused, Device: device(0, 0)}, "[]"},
 		"silent":            {Facts{Device: device(5*time.Hour, 5*time.Hour)}, "[silent]"},
-		"reports daily":     {Facts{Device: device(5*time.Hour, 5*time.Hour), Holds: daily}, "[]"},
 		"dead probe":        {Facts{Device: device(0, 5*time.Hour)}, "[stale_sensor]"},
 		"daily probe":       {Facts{Device: device(0, 5*time.Hour), Holds: daily}, "[]"},
 		"fast probe":        {Facts{Device: device(0, time.Minute), Holds: map[string]time.Duration{"probe": time.Second}}, "[stale_sensor]"},

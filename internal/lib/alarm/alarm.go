@@ -107,11 +107,3 @@ func Merge(list []Alarm) (out []Alarm) {
 	slices.SortStableFunc(out, func(a, b Alarm) int { return slices.Index(order, a.Severity) - slices.Index(order, b.Severity) })
 	return out
 }
-
-// OrTexts returns the alarms of a status. An earlier release sends only texts, which get the code Other.
-func OrTexts(details []Alarm, texts []string) []Alarm {
-	if len(details) > 0 {
-		return details
-	}
-	return FromTexts(Other, "", texts...)
-}

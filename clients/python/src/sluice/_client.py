@@ -145,7 +145,7 @@ class Client:
         rows = _write.prepare(frame, device, tz, described)
         if replace:
             return _replace.write(self._transport, rows, described, backfill, None if isinstance(replace, bool) else replace, tz)
-        return _write.write(self._transport, _write.without_skipped(self._transport, rows), described, backfill)
+        return _write.write(self._transport, rows, described, backfill)
 
     def feed(
         self,

@@ -31,7 +31,6 @@ def write(
 ) -> WriteResult:
     """Deletes nothing until the old readings are in a file, and the cluster has accepted a write."""
     ranges = _ranges(frame, attributes, period, tz)
-    frame = _write.without_skipped(transport, frame)
     old = _read(transport, ranges)
     _resend(transport, old.head(1))
     saved = _save(old)

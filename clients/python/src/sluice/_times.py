@@ -72,7 +72,7 @@ def step(length: Step) -> str | None:
     if isinstance(length, pd.offsets.BaseOffset):
         length = length.freqstr
     if length == timedelta(weeks=1):
-        warn('a step of 7 days begins on Monday: write "1w" for that, or "7d" to begin on Thursday as in version 1.0')
+        warn('a step of 7 days begins on Monday: write "1w" for that, or "7d" to begin on Thursday')
         return "1w"
     if length in _WEEKS:
         return "1w"

@@ -17,7 +17,6 @@ from ._types import JSON, WriteResult
 BATCH_MESSAGES = 1000  # a response lists this many invalid lines
 BATCH_BYTES = 4 << 20
 SENSORS_MAX = 1024  # in a message
-LEVEL_OF_1_2 = 21  # the first feature level at which a missing value can end the previous one
 LONG_COLUMNS = ("sensor", "value", "text", "status", "score", "quality", "id", "received")
 
 
@@ -80,33 +79,6 @@ def is_long(frame: pd.DataFrame) -> bool:
     return "sensor" in frame and "value" in frame
 
 
-def without_skipped(transport: Transport, frame: pd.DataFrame) -> pd.DataFrame:
-    """Removes the sensor from long rows without a value if the cluster keeps the meaning of version 1.1. They still carry attributes."""
-    if not is_long(frame):
-        return frame
-    missing = frame[[name for name in ("value", "text") if name in frame]].isna().all(axis="columns")
-    if not missing.any() or not _skips_missing_values(transport):
-        return frame
-    return frame.assign(sensor=frame["sensor"].astype(object).mask(missing.to_numpy()))
-
-
-def _skips_missing_values(transport: Transport) -> bool:
-    """Nodes before version 1.3 lack the route, and their feature level decides. Without access to that, the answer is that of 1.2."""
-    if kept := _get_unless_refused(transport, "telemetry/compatibility"):
-        return bool(kept["skip_missing_values"])
-    status = _get_unless_refused(transport, "status")
-    return status is not None and status.get("feature_level", 0) < LEVEL_OF_1_2
-
-
-def _get_unless_refused(transport: Transport, route: str) -> JSON | None:
-    try:
-        return transport.call("GET", route)
-    except HTTPError as error:
-        if error.status not in (403, 404):
-            raise
-        return None
-
-
 def _present(value: Any) -> bool:
     return pd.isna(value) is not True
 
@@ -121,10 +93,8 @@ def messages(frame: pd.DataFrame, attributes: list[str], result: WriteResult) ->
         row = {name: cell for name, cell in zip(columns, cells, strict=True) if _present(cell)}
         if not long:
             values = {name: row.get(name) for name in sensors}
-        elif "sensor" in row:
+        else:
             values = {str(row["sensor"]): row.get("text", row.get("value"))}
-        else:  # see without_skipped
-            values = {}
         key = row["device_id"], row["time"]
         for sensor, value in values.items():
             value = float(value) if isinstance(value, Decimal) else value

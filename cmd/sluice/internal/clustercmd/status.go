@@ -13,7 +13,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -58,11 +57,9 @@ func (c *StatusCmd) Run(ctx context.Context) error {
 
 // printAlarms gives each text a line, for scripts that search for ALARM. The code and runbook follow on the next line.
 func printAlarms(w io.Writer, st *v1.Status) {
-	for _, a := range alarm.OrTexts(st.AlarmDetails, st.Alarms) {
+	for _, a := range st.AlarmDetails {
 		fmt.Fprintln(w, "ALARM:", a.Text)
-		if a.Code != alarm.Other { // an earlier release gives no severity
-			fmt.Fprintf(w, "       %s, %s: %s\n", a.Severity, strings.TrimSpace(string(a.Code)+" "+a.Subject), a.Runbook)
-		}
+		fmt.Fprintf(w, "       %s, %s: %s\n", a.Severity, strings.TrimSpace(string(a.Code)+" "+a.Subject), a.Runbook)
 	}
 }
 

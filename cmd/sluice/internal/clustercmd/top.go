@@ -152,7 +152,7 @@ func (s *liveSource) ask(ctx context.Context, address string) (*v1.Live, error) 
 	})
 	switch {
 	case errors.Is(err, v1.ErrNotFound):
-		return nil, fmt.Errorf("not a Sluice node, or an earlier version without live statistics: choose another with --api (%w)", err)
+		return nil, fmt.Errorf("not a Sluice node: choose another with --api (%w)", err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("no response from the node for %v: choose another with --api", topAnswerMax)
 	case err == nil && live.ClusterID != s.cluster && !slices.Contains(s.named, address):

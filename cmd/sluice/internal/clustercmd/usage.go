@@ -59,7 +59,7 @@ func printUsage(w io.Writer, usage *v1.Usage) error {
 		}
 	}
 	for _, id := range usage.Missing {
-		fmt.Fprintf(w, "\nnode %s did not answer, or runs an earlier version\n", id)
+		fmt.Fprintf(w, "\nnode %s did not answer\n", id)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (c *Cursor) Next(word string) error {
 	case len(c.Node.Children) == 0:
 		c.args++
 	default:
-		i := slices.IndexFunc(c.Node.Children, func(n *kong.Node) bool { return n.Name == c.currentName(word) })
+		i := slices.IndexFunc(c.Node.Children, func(n *kong.Node) bool { return n.Name == word })
 		switch d := c.Node.DefaultCmd; {
 		case i >= 0:
 			c.Node = c.Node.Children[i]
@@ -53,16 +53,6 @@ func (c *Cursor) Next(word string) error {
 		}
 	}
 	return nil
-}
-
-// currentName translates the name in a command's tag "formerly". An alias of kong would appear in every usage line and error.
-func (c *Cursor) currentName(word string) string {
-	for _, n := range c.Node.Children {
-		if c.pending == nil && word != "" && n.Tag.Get("formerly") == word {
-			return n.Name
-		}
-	}
-	return word
 }
 
 // flags returns the flags that are valid here, including those of a default subcommand.

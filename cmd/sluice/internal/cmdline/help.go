@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -32,7 +31,7 @@ func (h *HelpCmd) Run(k *kong.Context) error {
 		return err
 	}
 	if h.All && len(c.Node.Children) > 0 {
-		return printAll(kong.HelpOptions{ValueFormatter: kong.DefaultHelpValueFormatter}, topic)
+		return kong.DefaultHelpPrinter(kong.HelpOptions{ValueFormatter: kong.DefaultHelpValueFormatter}, topic)
 	}
 	return topic.PrintUsage(false)
 }
@@ -43,7 +42,7 @@ func (e Examples) printHelp(options kong.HelpOptions, k *kong.Context) error {
 	n := k.Selected()
 	if n == nil {
 		if all {
-			return printAll(options, k)
+			return kong.DefaultHelpPrinter(options, k)
 		}
 		return printOverview(k.Stdout, k.Model.Node)
 	}
@@ -66,32 +65,6 @@ func (e Examples) printHelp(options kong.HelpOptions, k *kong.Context) error {
 		_, err = fmt.Fprintf(k.Stdout, "\nExamples:\n  %s\n", strings.Join(lines, "\n  "))
 	}
 	return err
-}
-
-// printAll also lists the former names of commands, because they still work.
-func printAll(options kong.HelpOptions, k *kong.Context) error {
-	if err := kong.DefaultHelpPrinter(options, k); err != nil || k.Selected() != nil {
-		return err
-	}
-	var b strings.Builder
-	for _, leaf := range k.Model.Leaves(true) {
-		if former := formerPath(leaf); former != leaf.Path() {
-			fmt.Fprintf(&b, "  %s%s\n    Same as %s.\n", former, strings.TrimPrefix(leaf.Summary(), leaf.Path()), leaf.Path())
-		}
-	}
-	if b.Len() == 0 {
-		return nil
-	}
-	_, err := fmt.Fprintf(k.Stdout, "\nAliases:\n%s", &b)
-	return err
-}
-
-// formerPath is the path of a command in earlier releases.
-func formerPath(n *kong.Node) string {
-	if n.Parent == nil {
-		return ""
-	}
-	return strings.TrimSpace(formerPath(n.Parent) + " " + cmp.Or(n.Tag.Get("formerly"), n.Name))
 }
 
 func printOverview(w io.Writer, root *kong.Node) error {

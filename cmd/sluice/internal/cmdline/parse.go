@@ -55,7 +55,7 @@ func prepare(c *Cursor, args []string) ([]string, error) {
 		case boolean != nil && word == "false" && (arg == nil || !arg.Tag.Has("verbatim")):
 			return nil, fmt.Errorf("--%[1]s takes no separate value; omit it or use --%[1]s=false", boolean.Name)
 		default:
-			out = append(out, c.currentName(word))
+			out = append(out, word)
 		}
 		boolean = nil
 		if f, hasValue := c.flag(word); f != nil && f.IsBool() && !hasValue && !c.literal {

@@ -21,7 +21,7 @@ type firmwareKeyCmd struct {
 	New    firmwareKeyNewCmd    `cmd:"" help:"Generate a key pair: NAME.key is the private signing key, NAME.pub is for the cluster and devices."`
 	Add    firmwareKeyAddCmd    `cmd:"" role:"admin" help:"Trust firmware signed with a key."`
 	List   firmwareKeyListCmd   `cmd:"" role:"viewer" help:"List the trusted keys."`
-	Delete firmwareKeyRemoveCmd `cmd:"" formerly:"remove" role:"admin" help:"Stop trusting a key; devices no longer receive firmware signed with it."`
+	Delete firmwareKeyRemoveCmd `cmd:"" role:"admin" help:"Stop trusting a key; devices no longer receive firmware signed with it."`
 }
 
 type firmwareKeyNewCmd struct {

@@ -46,7 +46,6 @@ func (a *shadowArgs) print(ask func(*client.Client, client.ShadowID) (client.Sha
 type shadowGetCmd struct {
 	shadowArgs
 	Writers bool `help:"Include the writer of each field in the metadata."`
-	JSON    bool `name:"json" hidden:"" help:"No effect; the output is always JSON."`
 }
 
 func (c *shadowGetCmd) Run(ctx context.Context) error {
@@ -61,7 +60,6 @@ type shadowUpdateCmd struct {
 	Desired   string  `placeholder:"JSON" help:"JSON to merge into the desired state, such as '{\"on\":true}'; null clears it."`
 	Reported  string  `placeholder:"JSON" help:"JSON to merge into the reported state; null clears it."`
 	IfVersion *uint64 `placeholder:"N" help:"Update only if the shadow has this version; 0 means it must not exist."`
-	JSON      bool    `name:"json" hidden:"" help:"No effect; the output is always JSON."`
 }
 
 func (c *shadowUpdateCmd) Run(ctx context.Context) error {

@@ -17,7 +17,7 @@ import (
 // DetectCmd is the command "sluice detect".
 type DetectCmd struct {
 	inputFlags
-	Value    []string `group:"Mapping:" aliases:"sensors" placeholder:"COLUMN" help:"Value columns; default: all other numeric columns except labels (label, anomaly, is_anomaly, changepoint, ...)."`
+	Value    []string `group:"Mapping:" placeholder:"COLUMN" help:"Value columns; default: all other numeric columns except labels (label, anomaly, is_anomaly, changepoint, ...)."`
 	PerMonth float64  `name:"alarms-per-month" default:"1" help:"Target number of false alarms per device per 30 days."`
 	EndAfter string   `default:"7d" placeholder:"DURATION" help:"Time after which a steady critical anomaly ends as not recovered: 3d to 365d, or never."`
 	Range    []string `sep:"none" placeholder:"NAME=LO:HI" help:"Physical range of a column; values outside it are anomalies. Repeat for each column."`

@@ -16,12 +16,12 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-// diagnose returns nil for a node of an earlier release and for a limited token. A failure does not hide the trace.
+// diagnose returns nil for a limited token. A failure does not hide the trace.
 func (c *TraceCmd) diagnose(ctx context.Context, cl *client.Client) *v1.Diagnosis {
 	d, err := cl.Diagnose(ctx, c.Device)
 	refusal, refused := errors.AsType[*client.Error](err)
 	switch {
-	case errors.Is(err, v1.ErrNotFound), refused && refusal.Status == http.StatusForbidden:
+	case refused && refusal.Status == http.StatusForbidden:
 		return nil
 	case err != nil:
 		return &v1.Diagnosis{ID: c.Device, Reasons: []v1.Reason{}, Warnings: []string{"no diagnosis: " + err.Error()}}

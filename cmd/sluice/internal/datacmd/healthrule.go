@@ -22,7 +22,7 @@ type healthRuleCmd struct {
 	List   healthRuleListCmd  `cmd:"" role:"viewer" help:"List rules and the number of devices that trigger each."`
 	Set    healthRuleSetCmd   `cmd:"" role:"operator" help:"Create or replace a rule that raises an anomaly for every active device matching a condition."`
 	Test   healthRuleTestCmd  `cmd:"" role:"viewer" help:"Show the anomalies that a rule would have raised on stored readings."`
-	Delete settingscmd.Delete `cmd:"" kind:"rule" formerly:"remove" role:"operator" help:"Delete a rule and close its anomalies."`
+	Delete settingscmd.Delete `cmd:"" kind:"rule" role:"operator" help:"Delete a rule and close its anomalies."`
 }
 
 type healthRuleListCmd struct {

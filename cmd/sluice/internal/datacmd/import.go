@@ -80,7 +80,6 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 		}
 	}
 	if c.DryRun {
-		cfg.UnlimitedTexts = true // no cluster is asked, so the latest feature level applies
 		sum, err := importer.CheckContext(ctx, cfg)
 		report.End()
 		if err == nil {
@@ -94,12 +93,6 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 		return err
 	}
 	cfg.Cluster, cfg.Brokers, cfg.Relay = to.Cluster, to.Brokers, to.Relay
-	kept, err := c.TelemetryCompatibility(ctx, to)
-	if err != nil {
-		return err
-	}
-	cfg.SkipMissing = kept.SkipMissingValues
-	cfg.UnlimitedTexts = kept.UnlimitedTexts
 	if to.Retention > 0 {
 		cfg.ExpiredBefore = time.Now().Add(-to.Retention)
 	}

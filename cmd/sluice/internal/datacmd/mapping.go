@@ -26,7 +26,7 @@ type MappingCmd struct {
 	List     mappingListCmd     `cmd:"" role:"viewer" help:"List the cluster's mappings, or the built-in ones."`
 	Show     mappingShowCmd     `cmd:"" kind:"mapping" role:"viewer" help:"Print the rules of a mapping."`
 	Set      mappingSetCmd      `cmd:"" role:"operator" help:"Activate a mapping from a file, or a built-in mapping, on all nodes."`
-	Delete   settingscmd.Delete `cmd:"" kind:"mapping" formerly:"remove" role:"operator" help:"Delete mappings."`
+	Delete   settingscmd.Delete `cmd:"" kind:"mapping" role:"operator" help:"Delete mappings."`
 	Test     mappingTestCmd     `cmd:"" help:"Test rules against recorded messages, offline."`
 	Discover mappingDiscoverCmd `cmd:"" help:"Generate rules from Home Assistant MQTT discovery messages."`
 
@@ -128,9 +128,6 @@ func (c *mappingSetCmd) Run(ctx context.Context) error {
 	}
 	return c.With(func(cl *client.Client) error {
 		for name, text := range texts {
-			if len(c.Ready) > 0 {
-				text = readyForCluster(ctx, cl, name, text)
-			}
 			if err := cl.PutMapping(ctx, name, []byte(text)); err != nil {
 				return err
 			}
@@ -138,20 +135,6 @@ func (c *mappingSetCmd) Run(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-// readyForCluster returns the version of a built-in mapping that the cluster accepts.
-func readyForCluster(ctx context.Context, cl *client.Client, name, current string) string {
-	st, err := cl.Status(ctx)
-	if err != nil {
-		return current // the cluster rejects it if its level is too low
-	}
-	text, err := mapping.ReadyAt(name, st.FeatureLevel)
-	if err != nil || text == current {
-		return current
-	}
-	fmt.Fprintf(output.Stderr, "sluice: warning: using the mapping %s of version 1.0: repeat this command after `sluice cluster upgrade`\n", name)
-	return text
 }
 
 type mappingTestCmd struct {

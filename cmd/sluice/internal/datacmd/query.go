@@ -141,7 +141,7 @@ func (c *QueryCmd) withBuckets(q client.ReadingsQuery) (_ client.ReadingsQuery, 
 			return q, fmt.Errorf("invalid --max-hold %s: use a positive duration such as 15m", c.MaxHold)
 		}
 	}
-	if c.AttributesAt == "reading" { // earlier releases do not know the parameter
+	if c.AttributesAt == "reading" {
 		if q.AttributesAt = c.AttributesAt; len(c.By) == 0 {
 			return q, errors.New("--attributes-at applies only to --by: add --by site, for example")
 		}

@@ -21,7 +21,7 @@ type RuleCmd struct {
 	List   ruleListCmd        `cmd:"" role:"viewer" help:"List rules with their numbers of firing and unevaluated devices."`
 	Show   ruleShowCmd        `cmd:"" role:"viewer" help:"Show a rule and the devices for which it cannot be evaluated."`
 	Test   ruleTestCmd        `cmd:"" role:"viewer" help:"Show the alerts that a rule would have raised on stored readings."`
-	Delete settingscmd.Delete `cmd:"" kind:"rule" formerly:"remove" role:"operator" help:"Delete a rule and close its alerts."`
+	Delete settingscmd.Delete `cmd:"" kind:"rule" role:"operator" help:"Delete a rule and close its alerts."`
 }
 
 // definitionFlags define when a rule fires.

@@ -115,15 +115,10 @@ func (im *awsImport) updatePolicies(ctx context.Context, cl *client.Client) (err
 	return nil
 }
 
-// putRules stores a policy of the plan. A cluster whose upgrade is not finished refuses inventory.Auto.
+// putRules stores a policy of the plan.
 func (im *awsImport) putRules(ctx context.Context, cl *client.Client, name string) error {
 	rules := im.plan.Policies[name]
 	err := im.put(ctx, cl, name, inventory.PolicyText(rules, im.mode))
-	if errors.Is(err, v1.ErrInvalid) && im.mode == inventory.Auto {
-		if err = im.put(ctx, cl, name, inventory.PolicyText(rules, inventory.DryRun)); err == nil {
-			im.note("policies that allow nothing once another policy is enforced: repeat the import after sluice cluster upgrade", name)
-		}
-	}
 	if errors.Is(err, v1.ErrInvalid) {
 		im.note("policies that are not imported", fmt.Sprintf("%s: %v", name, err))
 		return nil

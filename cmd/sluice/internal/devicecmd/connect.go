@@ -50,7 +50,7 @@ func (c *connectCmd) Run(ctx context.Context) error {
 	})
 }
 
-// explainConnection follows a registration, which must not fail because of it: a node of version 1.2 has no examples.
+// explainConnection follows a registration, which must not fail because of it.
 func explainConnection(ctx context.Context, cl *client.Client, device string, password bool, token string) {
 	if details, err := cl.DeviceConnection(ctx, device, password); err == nil {
 		_ = printConnection(output.Stderr, &details, token) // the credential is printed all the same

@@ -19,7 +19,7 @@ func warnOfDatabaseObjects(ctx context.Context, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, effectsTimeout)
 	defer cancel()
 	effects, err := cl.DeletionEffects(ctx)
-	// Other errors come from earlier releases, which lack the route, and from limited tokens.
+	// Other errors come from limited tokens.
 	if errors.Is(err, v1.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		effects.Warnings = []string{"the aggregates, views and keys in the database could not be checked: " + err.Error()}
 	}

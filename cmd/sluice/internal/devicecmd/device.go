@@ -106,11 +106,6 @@ func printDevice(w io.Writer, d *v1.Device) error {
 	if err := end(); err != nil {
 		return err
 	}
-	for _, r := range d.States {
-		if r.Overflow {
-			fmt.Fprintln(w, view.Overflow(d.ID, r.Sensor))
-		}
-	}
 	if len(d.Anomalies) == 0 {
 		return nil
 	}

@@ -103,9 +103,6 @@ func (c *deviceLatestCmd) shows(r *v1.DeviceReading) bool {
 	case !shown && !c.textNoted:
 		c.textNoted = true
 		fmt.Fprintf(output.Stderr, "text states, such as %q of %s, are omitted: use --include text\n", r.Sensor, r.DeviceID)
-	case shown && r.Overflow && !c.overflowNoted:
-		c.overflowNoted = true
-		fmt.Fprintln(output.Stderr, view.Overflow(r.DeviceID, r.Sensor))
 	}
 	return shown
 }

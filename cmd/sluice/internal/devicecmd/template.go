@@ -17,10 +17,10 @@ import (
 // TemplateCmd is the command "sluice template".
 type TemplateCmd struct {
 	List   templateListCmd    `cmd:"" role:"viewer" help:"List provisioning templates and their parameters."`
-	Show   settingscmd.Show   `cmd:"" kind:"template" formerly:"get" role:"viewer" help:"Print a template."`
-	Set    templatePutCmd     `cmd:"" formerly:"put" role:"admin" help:"Create or replace a template on all nodes."`
+	Show   settingscmd.Show   `cmd:"" kind:"template" role:"viewer" help:"Print a template."`
+	Set    templatePutCmd     `cmd:"" role:"admin" help:"Create or replace a template on all nodes."`
 	Test   templateTestCmd    `cmd:"" help:"Evaluate a template file with the given parameters, offline."`
-	Delete settingscmd.Delete `cmd:"" kind:"template" formerly:"remove" role:"admin" help:"Delete templates; provisioned devices are unaffected."`
+	Delete settingscmd.Delete `cmd:"" kind:"template" role:"admin" help:"Delete templates; provisioned devices are unaffected."`
 }
 
 type templateListCmd struct{ connect.APIFlags }

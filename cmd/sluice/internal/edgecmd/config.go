@@ -95,7 +95,7 @@ func (c *ChangeFlags) change(ctx context.Context, cl *client.Client, s *manifest
 	return status, nil
 }
 
-// isOnHold reports false if the server is from an earlier release, or the token may not ask.
+// isOnHold reports false if the token may not ask.
 func isOnHold(ctx context.Context, cl *client.Client) bool {
 	hold, err := cl.Hold(ctx)
 	return err == nil && hold.Active

@@ -2,11 +2,9 @@ package modelcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
@@ -17,7 +15,7 @@ func (h *history) loadValidity(ctx context.Context, inputs []string) error {
 		return nil
 	}
 	settings, err := h.client.Settings(ctx, "sensor")
-	if err != nil && !errors.Is(err, v1.ErrNotFound) { // version 1.0 has no declarations
+	if err != nil {
 		return fmt.Errorf("read the declarations of sensors: %w", err)
 	}
 	texts := map[string]string{}

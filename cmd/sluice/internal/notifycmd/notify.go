@@ -20,7 +20,7 @@ type NotifyCmd struct {
 	Set     setCmd             `cmd:"" help:"Create or replace a receiver."`
 	Test    testCmd            `cmd:"" role:"operator" help:"Send a test notification and print the receiver's response."`
 	Show    settingscmd.Show   `cmd:"" kind:"receiver" role:"viewer" help:"Print a receiver as YAML, without secrets."`
-	Delete  settingscmd.Delete `cmd:"" kind:"receiver" formerly:"remove" role:"admin" help:"Delete a receiver and its undelivered notifications."`
+	Delete  settingscmd.Delete `cmd:"" kind:"receiver" role:"admin" help:"Delete a receiver and its undelivered notifications."`
 	Silence silenceCmd         `cmd:"" help:"Hold back the notifications of matching alerts for a time."`
 }
 

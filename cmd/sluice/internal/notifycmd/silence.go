@@ -15,7 +15,7 @@ import (
 type silenceCmd struct {
 	Add    silenceAddCmd    `cmd:"" role:"operator" help:"Add a silence. Alerts that are still open when it ends are sent then."`
 	List   silenceListCmd   `cmd:"" role:"viewer" help:"List active and scheduled silences."`
-	Delete silenceRemoveCmd `cmd:"" formerly:"remove" role:"operator" help:"End a silence now."`
+	Delete silenceRemoveCmd `cmd:"" role:"operator" help:"End a silence now."`
 }
 
 type silenceAddCmd struct {

@@ -71,7 +71,7 @@ type Commands struct {
 	Group    devicecmd.GroupCmd    `cmd:"" help:"Manage device groups."`
 	Template devicecmd.TemplateCmd `cmd:"" help:"Manage provisioning templates."`
 	Claim    devicecmd.ClaimCmd    `cmd:"" help:"Manage claim credentials for provisioning."`
-	Gateway  edgecmd.EdgeCmd       `cmd:"" formerly:"edge" help:"Enroll, monitor and configure edge gateways."`
+	Gateway  edgecmd.EdgeCmd       `cmd:"" help:"Enroll, monitor and configure edge gateways."`
 	AWS      devicecmd.AWSCmd      `cmd:"" name:"aws" help:"Migrate devices from AWS IoT Core."`
 
 	Shadow   controlcmd.ShadowCmd   `cmd:"" help:"Manage device shadows (digital twins)."`

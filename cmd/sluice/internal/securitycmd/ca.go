@@ -23,7 +23,7 @@ type CACmd struct {
 	Add     caAddCmd           `cmd:"" role:"admin" help:"Add or replace a CA, with a rule that derives the device id."`
 	Test    caTestCmd          `cmd:"" role:"viewer" help:"Show which device a certificate authenticates as, or why it is rejected."`
 	Revoked caRevokedCmd       `cmd:"" role:"operator" help:"Update a CA's certificate revocation list (CRL)."`
-	Delete  settingscmd.Delete `cmd:"" kind:"ca" formerly:"remove" role:"admin" help:"Delete CAs; devices that are already registered keep working."`
+	Delete  settingscmd.Delete `cmd:"" kind:"ca" role:"admin" help:"Delete CAs; devices that are already registered keep working."`
 }
 
 type caListCmd struct {

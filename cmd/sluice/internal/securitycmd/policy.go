@@ -26,9 +26,9 @@ import (
 // PolicyCmd is the command "sluice policy".
 type PolicyCmd struct {
 	List     policyListCmd      `cmd:"" role:"viewer" help:"List the cluster's access policies (ACLs)."`
-	Show     settingscmd.Show   `cmd:"" kind:"policy" formerly:"get" role:"viewer" help:"Print a policy."`
-	Set      policyPutCmd       `cmd:"" formerly:"put" role:"admin" help:"Create or replace a policy from a file, on all nodes."`
-	Delete   settingscmd.Delete `cmd:"" kind:"policy" formerly:"remove" role:"admin" help:"Delete policies. With no policies, MQTT clients are unrestricted unless logins are required."`
+	Show     settingscmd.Show   `cmd:"" kind:"policy" role:"viewer" help:"Print a policy."`
+	Set      policyPutCmd       `cmd:"" role:"admin" help:"Create or replace a policy from a file, on all nodes."`
+	Delete   settingscmd.Delete `cmd:"" kind:"policy" role:"admin" help:"Delete policies. With no policies, MQTT clients are unrestricted unless logins are required."`
 	Test     policyTestCmd      `cmd:"" role:"viewer" help:"Check whether a device may perform an action, and which rule decides."`
 	Refusals policyRefusalsCmd  `cmd:"" role:"viewer" help:"Show denied requests, including dry-run denials, and the rule that would allow each."`
 	Import   policyImportCmd    `cmd:"" role:"admin" help:"Convert an AWS IoT Core policy or a Mosquitto ACL file, and store it."`

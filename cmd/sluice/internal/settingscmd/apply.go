@@ -71,10 +71,6 @@ func (c *ApplyCmd) Run(ctx context.Context) error {
 
 // scope sets the owner of a request, and what it prunes.
 func (c *ApplyCmd) scope(req *v1.ApplyRequest, kinds []v1.SettingKind) {
-	if c.Owner != nil && !slices.ContainsFunc(kinds, func(k v1.SettingKind) bool { return k.Owners }) {
-		fmt.Fprintln(output.Stderr, "sluice: warning: until the cluster's upgrade is finished, no owner is recorded and nothing is pruned")
-		return
-	}
 	all := slices.Contains(c.PruneKinds, "all")
 	req.TakeOver = c.TakeOver
 	req.Prune = slices.DeleteFunc(slices.Clone(c.PruneKinds), func(name string) bool { return name == "all" })

@@ -32,7 +32,7 @@ func (fixedState) IsLeader() bool             { return false }
 func (fixedState) Leader() string             { return "" }
 
 // newValidator runs the checks of a node on an empty cluster of this release, which has only the named policies.
-func newValidator(policies []string) api.SettingsReview {
+func newValidator(policies []string) api.Settings {
 	existing := map[string]string{}
 	for _, name := range policies {
 		existing[name] = "dry_run: true"

@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
-// routes are the calls that earlier releases serve as well, by kind.
+// routes are the calls for a single setting, by kind.
 var routes = map[string]struct {
 	text    func(*client.Client, context.Context, string) ([]byte, error) // nil: the setting is exported
 	remove  func(*client.Client, context.Context, string) error

@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,9 +74,4 @@ func Sensors(d *v1.Device) string {
 		names = append(names, r.Sensor)
 	}
 	return strings.Join(names, ", ")
-}
-
-// Overflow explains api.Reading.Overflow.
-func Overflow(device, sensor string) string {
-	return fmt.Sprintf("sensor %q of %s has had more than %d distinct texts: new ones are stored as %s", sensor, device, telemetry.StatesMax, telemetry.OtherState)
 }
