@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -19,7 +18,7 @@ import (
 
 type clusterUpgradeCmd struct {
 	Finish upgradeFinishCmd `cmd:"" role:"admin" default:"withargs" help:"Raise the feature level once all nodes run the new release (default). This cannot be undone."`
-	Check  upgradeCheckCmd  `cmd:"" role:"admin" help:"List the settings and agents that an upgrade to this release affects, and fail if readings would be lost."`
+	Check  upgradeCheckCmd  `cmd:"" role:"admin" help:"List the settings and agents that an upgrade to this release affects, and fail if it must not begin."`
 	Status upgradeStatusCmd `cmd:"" role:"viewer" help:"Show each node's release and the features that require finishing the upgrade."`
 	Nodes  upgradeNodesCmd  `cmd:"" role:"admin" help:"Restart the nodes one at a time with a newer release or the previous one."`
 }
@@ -32,9 +31,7 @@ type upgradeFinishCmd struct {
 func (c *upgradeFinishCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		done, err := cl.FinishUpgrade(ctx)
-		var e *client.Error
-		noRoute := errors.As(err, &e) && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)
-		if noRoute || err == nil && !done.Raised && done.FeatureLevel < feature.Latest {
+		if err == nil && !done.Raised && done.FeatureLevel < feature.Latest {
 			return errors.New("the queried node runs an older release than this command, so the upgrade cannot be finished yet: upgrade all nodes first (`sluice cluster upgrade nodes`)")
 		}
 		switch {
@@ -98,7 +95,7 @@ func (c *upgradeStatusCmd) Run(ctx context.Context) error {
 	})
 }
 
-// levelText ends the first line of a status; nodes up to level 7 do not tell it.
+// levelText ends the first line of a status. An uninitialized cluster has no level.
 func levelText(level uint32) string {
 	if level == 0 {
 		return ""

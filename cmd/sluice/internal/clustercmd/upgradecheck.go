@@ -15,12 +15,11 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-var errUpgradeLoses = errors.New("the upgrade could lose readings: resolve the findings marked STOP")
+var errUpgradeBlocked = errors.New("the upgrade could fail or lose readings: resolve the findings marked STOP")
 
 type upgradeCheckCmd struct {
 	connect.APIFlags
-	Database string `placeholder:"URL" help:"postgres:// URL of the cluster's database, to check it too; PGPASSWORD can supply the password."`
-	JSON     bool   `name:"json" help:"Print JSON."`
+	JSON bool `name:"json" help:"Print JSON."`
 }
 
 func (c *upgradeCheckCmd) Run(ctx context.Context) error {
@@ -35,14 +34,14 @@ func (c *upgradeCheckCmd) Run(ctx context.Context) error {
 		if st.FeatureLevel > feature.Latest {
 			return errors.New("the cluster is newer than this command: run the check with the release that you want to install")
 		}
-		report := upgradecheck.Run(ctx, upgradecheck.Config{Database: c.Database}, cl, &st)
+		report := upgradecheck.Run(ctx, upgradecheck.Config{}, cl, &st)
 		if !c.JSON {
 			report.Print(output.Stdout)
 		} else if err := output.JSON(output.Stdout, report); err != nil {
 			return err
 		}
 		if report.Count(upgradecheck.Stop) > 0 {
-			return errUpgradeLoses
+			return errUpgradeBlocked
 		}
 		return ctx.Err()
 	})
@@ -61,7 +60,7 @@ func (c *upgradeNodesCmd) check(ctx context.Context, roll *upgrade.Roll, st *v1.
 		report := upgradecheck.Run(ctx, upgradecheck.Config{OnlyLoss: target != feature.Latest}, cl, st)
 		report.Print(output.Stderr)
 		if report.Count(upgradecheck.Stop) > 0 {
-			return fmt.Errorf("%w, or pass --skip-check; no node was restarted", errUpgradeLoses)
+			return fmt.Errorf("%w, or pass --skip-check; no node was restarted", errUpgradeBlocked)
 		}
 		return ctx.Err()
 	})

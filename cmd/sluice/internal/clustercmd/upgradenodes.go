@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
@@ -96,15 +95,10 @@ func (c *upgradeNodesCmd) run(ctx context.Context, roll *upgrade.Roll, plan []v1
 			return roll.Run(ctx, plan)
 		}
 		release, err := cl.HoldChange(ctx, v1.Change{Kind: "upgrade", What: "to " + roll.Version})
-		switch {
-		case errors.Is(err, v1.ErrNotFound): // the release before announces no changes
-		case err != nil:
+		if err != nil {
 			return err
-		case roll.Level > 0 && roll.Level < feature.Operations: // nor could it take one back
-			release()
-		default:
-			defer release()
 		}
+		defer release()
 		return roll.Run(ctx, plan)
 	})
 }
@@ -123,21 +117,19 @@ func (c *upgradeNodesCmd) findRelease(ctx context.Context, roll *upgrade.Roll) (
 	if c.Binary, err = filepath.Abs(c.Binary); err != nil {
 		return err
 	}
-	out, err := exec.CommandContext(ctx, c.Binary, "version").Output()
-	words := strings.Fields(string(out))
-	if err == nil && (len(words) < 2 || words[0] != "sluice") {
+	var about struct {
+		Version string `json:"version"`
+		Level   uint32 `json:"feature_level"`
+	}
+	out, err := exec.CommandContext(ctx, c.Binary, "version", "--json").Output()
+	if err == nil && (json.Unmarshal(out, &about) != nil || about.Version == "" || about.Level == 0) {
 		err = fmt.Errorf("unexpected output %.40q", out)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot get the sluice version of %s (%w): specify an executable that runs on this machine, or a version with --to", c.Binary, err)
 	}
-	about := struct {
-		Level uint32 `json:"feature_level"`
-	}{feature.Management} // releases up to this level do not tell it
-	if out, err := exec.CommandContext(ctx, c.Binary, "version", "--json").Output(); err == nil {
-		_ = json.Unmarshal(out, &about) // the same
-	}
-	roll.Version, roll.Level = words[1], about.Level
+	roll.Version = about.Version
+	roll.Level = about.Level
 	return nil
 }
 

@@ -3,107 +3,92 @@ package upgradecheck
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
+	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
-// Version 1.2 changed some meanings of 1.1 for all clusters. A cluster that skips it keeps them. One that has finished its upgrade
-// to 1.2 does not record where it began, so the check names the affected settings of every such cluster.
+// compatibilityKind is the setting in which version 1.3 keeps the meanings of earlier releases. This release ignores it.
+const compatibilityKind = "compatibility"
 
-// editMeanings must start from the export, because a setting replaces all fields.
-const editMeanings = "sluice settings export " + meaning.Kind
-
-// addMeaningOf11 reports the subjects of a field of meaning.Set. change describes the behaviour without that field.
-func (c *checker) addMeaningOf11(kind string, names []string, field, change string) {
-	rest := ""
-	if more := len(names) - sensorsShown; more > 0 {
-		names = names[:sensorsShown]
-		rest = fmt.Sprintf(" This applies to %d more.", more)
-	}
-	if c.below(feature.StoredMeanings) {
-		c.addIfAny(Kept, kind, names, fmt.Sprintf("The cluster keeps %s. Without it, %s.%s", field, change, rest), "")
-		return
-	}
-	c.addIfAny(Review, kind, names, fmt.Sprintf("Since version 1.2, %s.%s For the behaviour of 1.1, finish the upgrade and add %s: true to the %s setting.",
-		change, rest, field, meaning.Kind), editMeanings)
+// meaningChange describes the behaviour without a field of that setting.
+type meaningChange struct {
+	field        string
+	change       string
+	affectsRules bool
 }
 
-// hasFeaturesOf11 reports whether the cluster can have limited tokens and declarations, and has not finished this upgrade.
-func (c *checker) hasFeaturesOf11() bool {
-	return !c.below(feature.Version11) && c.below(feature.Version13)
+var meaningChanges = []meaningChange{
+	{field: "act_on_every_alert", affectsRules: true,
+		change: "Rules that were saved with sluice anomalies rule will act only on the series with exactly the given names."},
+	{field: "evaluate_future_readings", affectsRules: true,
+		change: "Rules will ignore readings from the future while the device sends current ones."},
+	{field: "ignore_planned_values", affectsRules: true,
+		change: "Rules will evaluate a planned value when its time comes."},
+	{field: "ignore_null", affectsRules: true,
+		change: `null and "unavailable" will end a held value, which changes aggregates.`},
+	{field: "narrow_group_access",
+		change: "Tokens and logins that are limited to groups will read the dashboards, rules, silences, traces and quarantine of their groups."},
+	{field: "exact_sensor_names",
+		change: "In exports and ungrouped aggregates, a sensor name will also select its tagged series."},
+	{field: "exact_names_in_readings",
+		change: "In latest values, a device's readings and forecasts, a sensor name can stand for its tagged series."},
+	{field: "adaptive_state_lookback",
+		change: "In PromQL, a state that is declared without an interval will stay current for eight days."},
+	{field: "skip_missing_values",
+		change: "In a table that sluice import or the Python client writes, NaN and null will end the previous value."},
+	{field: "literal_references",
+		change: "sluice apply will expand every ${env:NAME} in new texts, so a secret can enter a payload. Stored texts stay as they are."},
+	{field: "fewer_confirmations",
+		change: "sluice apply will require --confirm for more effects, which can stop a pipeline, and a rule with an empty selector will be refused."},
+	{field: "restore_without_hold",
+		change: "A restored cluster will withhold jobs, actions and messages from devices until sluice cluster resume."},
 }
 
-func (c *checker) checkTokens(ctx context.Context) error {
-	if !c.hasFeaturesOf11() {
+const withheldActions = " From the end of the upgrade, rules whose actions would change withhold them and raise a critical alarm, " +
+	"until they are saved again."
+
+// checkMeanings reports each field of the compatibility setting that is true.
+func (c *checker) checkMeanings(ctx context.Context) error {
+	settings, err := c.client.Settings(ctx, compatibilityKind)
+	if errors.Is(err, v1.ErrNotFound) { // the queried node runs this release
+		c.addHiddenMeanings()
 		return nil
 	}
-	tokens, err := c.client.Tokens(ctx)
 	if err != nil {
-		return fmt.Errorf("list the tokens: %w", err)
+		return fmt.Errorf("read the setting: %w", err)
 	}
-	var names []string
-	for _, t := range tokens {
-		if t.Scope.HasGroups() && !t.Scope.Manages() {
-			names = append(names, t.Name)
+	for _, setting := range settings {
+		var fields map[string]bool
+		if err := json.Unmarshal(setting.Spec, &fields); err != nil {
+			return fmt.Errorf("decode the setting: %w", err)
+		}
+		for _, m := range meaningChanges {
+			if fields[m.field] {
+				c.addMeaningChange(m)
+			}
 		}
 	}
-	c.addMeaningOf11("token", names, "narrow_group_access",
-		"tokens and logins that are limited to groups read shared dashboards and rules, including those of other customers, and silences, traces and the quarantine")
 	return nil
 }
 
-// checkDeclarations must follow checkRules.
-func (c *checker) checkDeclarations(ctx context.Context) error {
-	if !c.hasFeaturesOf11() {
-		return nil
+func (c *checker) addMeaningChange(m meaningChange) {
+	message := m.change
+	if m.affectsRules {
+		message += withheldActions
 	}
-	list, err := c.client.Settings(ctx, "sensor")
-	if err != nil {
-		return fmt.Errorf("read the sensor declarations: %w", err)
-	}
-	declarations := map[string]sensor.Declaration{}
-	for _, s := range list {
-		var d sensor.Declaration
-		if err := json.Unmarshal(s.Spec, &d); err != nil {
-			return fmt.Errorf("decode the declaration %s: %w", s.Name, err)
-		}
-		declarations[s.Name] = d
-	}
-	var states, planned []string
-	for _, name := range slices.Sorted(maps.Keys(declarations)) {
-		if d := declarations[name]; d.Type == sensor.Discrete && d.Interval == "" {
-			states = append(states, name)
-		}
-	}
-	for _, r := range c.acting {
-		if r.FollowsPlans(declarations) {
-			planned = append(planned, r.Name)
-		}
-	}
-	c.addMeaningOf11("sensor", states, "adaptive_state_lookback", "PromQL holds the state of a silent device for eight days, unless the declaration has an interval")
-	c.addMeaningOf11("rule", planned, "ignore_planned_values", "rules run their actions for a planned value when its time comes")
-	return nil
+	c.add(Review, compatibilityKind, []string{m.field}, message, "")
 }
 
-// addChangesOf12 names the changes that affect procedures and clients, which no route reveals.
-func (c *checker) addChangesOf12() {
-	switch {
-	case c.below(feature.StoredMeanings):
-		c.add(Unchecked, "backup", nil, "A restore onto nodes with another cluster.secret will need --secret-file for pre-shared keys, connectors and templates. "+
-			"After cluster recover or a rollback of disks, jobs and actions will wait for sluice cluster resume.", "")
-		c.add(Unchecked, "login", nil, `A text claim such as "staff reports" will be one value, not two, except in scope and scp. `+
-			"Map the whole text to a role, or let the provider send a list.", "")
-		c.add(Unchecked, "client", nil, "Telemetry of a deleted device will be refused (HTTP 422 or 400, MQTT 0x99), instead of counting as a duplicate.", "")
-	case c.below(feature.Version13):
-		c.add(Unchecked, "backup", nil, "A restore onto nodes with another cluster.secret now fails without --secret-file "+
-			"if the backup has pre-shared keys, or secrets of connectors or templates.", "")
-		c.add(Unchecked, "client", nil, "Since version 1.2, NaN in an imported table ends the previous value, apply requires --confirm for more effects, "+
-			"and a restored cluster waits for sluice cluster resume. For the behaviour of 1.1, finish the upgrade and add skip_missing_values, "+
-			"fewer_confirmations or restore_without_hold to the compatibility setting.", editMeanings)
+// addHiddenMeanings refers to a node that can still report the setting, if there is one.
+func (c *checker) addHiddenMeanings() {
+	for _, n := range c.status.Nodes {
+		if n.FeatureLevel == feature.Minimum {
+			c.add(Unchecked, compatibilityKind, nil, fmt.Sprintf("Only a node of version 1.3, such as %s, reports this setting.", n.ID),
+				"sluice cluster upgrade check --api URL")
+			return
+		}
 	}
 }

@@ -12,14 +12,13 @@ type Result string
 
 // The results.
 const (
-	Stop      Result = "stop"      // readings would be lost, or that could not be ruled out
+	Stop      Result = "stop"      // the upgrade would fail or lose readings, or that could not be ruled out
 	Review    Result = "review"    // behaviour changes, or a correction needs a command
-	Kept      Result = "kept"      // an earlier meaning stays in force
 	Unchecked Result = "unchecked" // the operator has to check it
 )
 
 // results are in the order of a report.
-var results = []Result{Stop, Review, Kept, Unchecked}
+var results = []Result{Stop, Review, Unchecked}
 
 // Finding is one consequence of the upgrade.
 type Finding struct {
