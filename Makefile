@@ -62,9 +62,9 @@ faults: build bin/sluice-mutations ## run each fault scenario once, on disks tha
 	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) --seed $(or $(SEED),1)
 	$(if $(ONLY),,$(MAKE) faults-partial)
 
-upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION ONLY=files; DATABASE=superuser's URL adds TimescaleDB 2.28.3)
+upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION ONLY=files; DATABASE=superuser's URL adds TimescaleDB)
 	UPGRADE_DRILL=1 UPGRADE_FROM=$(RELEASE) UPGRADE_DATABASE='$(DATABASE)' \
-		$(GO) test -count 1 -timeout 30m -v -run 'RollingUpgrade$(if $(ONLY),Drill/($(ONLY)),|UpgradeFrom11)' ./e2e
+		$(GO) test -count 1 -timeout 30m -v -run 'RollingUpgrade$(if $(ONLY),Drill/($(ONLY)))' ./e2e
 
 bin/sluice-mutations: FORCE
 	$(GO) build -tags mutations -ldflags "-s -w" -o $@ ./cmd/sluice
@@ -111,14 +111,14 @@ fleet-sensors: $(if $(BINARY),,build) ## check totals and alerts of each sensor 
 		$(GO) test -count 1 -timeout 0 -v -run TestDeclaredSensors
 
 .PHONY: bench-declared
-bench-declared: $(if $(BINARY),,build) ## the CPU time of queries on undeclared and declared sensors, beside 1.1.0 (DEVICES=100000 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+bench-declared: $(if $(BINARY),,build) ## the CPU time of queries on undeclared and declared sensors, beside the previous release (DEVICES=100000 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
 		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestCostOfDeclaredQueries
 
 .PHONY: bench-sensors
-bench-sensors: $(if $(BINARY),,build) ## the ingest capacity of one node with declared sensors, beside 1.0.0 (DEVICES=100000 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+bench-sensors: $(if $(BINARY),,build) ## the ingest capacity of one node with declared sensors, beside the previous release (DEVICES=100000 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
 		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestCapacityWithDeclarations
 
@@ -208,24 +208,24 @@ bin/mosquitto:
 	elif command -v micromamba >/dev/null; then micromamba create -y -q -p "$(CURDIR)/bin/conda" -c conda-forge mosquitto && ln -sf conda/sbin/mosquitto $@; \
 	else echo "mosquitto is missing: apt-get install mosquitto, or install micromamba" >&2; exit 1; fi
 
-bench-million: build ## the highest rate that passes with a million devices, beside 1.0.0, then faults at 70% of it; 12 GiB of memory, 90 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--duration 150s')
-	@before=$(or $(BEFORE),$$(bench/release.sh 6e5ed1a)) && \
+bench-million: build ## the highest rate that passes with a million devices, beside the previous release, then faults at 70% of it; 12 GiB of memory, 90 minutes; report in bin/million.html (BEFORE=BINARY ARGS='--duration 150s')
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && \
 		$(SLUICE) bench million --capacity --baseline "$$before" --sample 100 --html bin/million.html $(ARGS)
 
 .PHONY: bench-budget
-bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
+bench-budget: $(if $(BINARY),,build) ## CPU, syncs and traffic of a small load with a latency budget of 50 ms, beside the default and the previous release (ROUNDS=3 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -count 1 -timeout 0 -run TestLatencyBudget
 
 .PHONY: bench-rounds
-bench-rounds: $(if $(BINARY),,build) ## rates of busy clients and syncs of sparse fleets with a latency budget of 50 ms, beside the default and 1.1.0 (ROUNDS=3 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh 2854331)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
+bench-rounds: $(if $(BINARY),,build) ## rates of busy clients and syncs of sparse fleets with a latency budget of 50 ms, beside the default and the previous release (ROUNDS=3 BEFORE=BINARY)
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/scenarios && BUDGET_BEFORE="$$before" \
 		BUDGET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' BUDGET_ROUNDS=$(or $(ROUNDS),3) $(GO) test -vet=off -count 1 -timeout 0 -run TestRoundsKeep
 
 .PHONY: bench-database
-bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside 1.0.0 (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)
+bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a local, otherwise idle TimescaleDB, beside the previous release (DATABASE=superuser's URL, or three for simultaneous runs; DEVICES=100000 INTERVAL=10s DURATION=1h WINDOW=15m SHARDS=24)
 	@test -n '$(DATABASE)' || { echo "DATABASE is not set" >&2; exit 2; }
-	@base=$(or $(BASE_BINARY),$$(bench/release.sh 6e5ed1a)) && cd bench/million && COST_BINARIES="$$base:$(abspath $(or $(BINARY),$(SLUICE)))" COST_DATABASE='$(DATABASE)' \
+	@base=$(or $(BASE_BINARY),$$(bench/release.sh)) && cd bench/million && COST_BINARIES="$$base:$(abspath $(or $(BINARY),$(SLUICE)))" COST_DATABASE='$(DATABASE)' \
 		COST_DEVICES=$(or $(DEVICES),100000) COST_INTERVAL=$(or $(INTERVAL),10s) COST_DURATION=$(or $(DURATION),1h) COST_WINDOW=$(or $(WINDOW),15m) \
 		COST_SHARDS=$(or $(SHARDS),24) $(GO) test -count 1 -parallel 3 -timeout 0 -run TestDatabaseCost
 

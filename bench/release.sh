@@ -12,7 +12,7 @@ if [ "${1:-}" = --quick ]; then
 	name=sluice-quick flags=('-gcflags=github.com/sluice-iot/sluice/...=-N -l -dwarf=false') cgo=$(go env CGO_ENABLED)
 	shift
 fi
-revision=${1:-daa5f892e043}
+revision=${1:-565e9ed6f114}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/sluice/releases
 cd "$(dirname "$0")/.."
 

@@ -1,6 +1,6 @@
 # The checks of each push: CONTRIBUTING.md.
 
-.PHONY: ci ci-tools ci-releases ci-e2e ci-shipped runner-postgres-client
+.PHONY: ci ci-tools ci-release ci-e2e ci-shipped runner-postgres-client
 
 # $(call timed,TITLE) precedes the targets of a stage.
 timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
@@ -8,13 +8,13 @@ timed = deploy/test/stage.sh '$(1)' $(MAKE) --no-print-directory -k
 ci: export STAGE_TIMES := $(CURDIR)/bin/ci-times
 ci: export SKIPPED_STEPS := $(CURDIR)/$(TEST_LOGS)/skipped-steps
 
-# Downloads overlap the build. The earlier releases, the linters and ci-shipped use the CPU time that the tests leave while they wait.
-ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Terraform, the release check, a part of the previous release's tests and the linters; prints the time of each stage
+# Downloads overlap the build. The previous release, the linters and ci-shipped use the CPU time that the tests leave while they wait.
+ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Terraform, the release check and the linters; prints the time of each stage
 	@mkdir -p bin && rm -f "$$STAGE_TIMES"; status=0; began=$$(date +%s); \
 	$(call timed,Tools) ci-tools & tools=$$!; \
 	$(call timed,Build) build || status=1; \
 	wait $$tools && [ $$status = 0 ] || exit 1; \
-	nice -n 19 $(call timed,Earlier releases) ci-releases & release=$$!; \
+	nice -n 19 $(call timed,Previous release) ci-release & release=$$!; \
 	$(call timed,make test) test || status=1; \
 	wait $$release || status=1; \
 	nice -n 19 $(call timed,Linters and type checkers) -o build lint >bin/ci-lint.log 2>&1 & lint=$$!; \
@@ -28,8 +28,8 @@ ci: ## make test, the other tests of e2e, the model, TimescaleDB, the chart, Ter
 ci-tools: test-deps
 	@deploy/tools.sh release-check helm terraform terraform-provider-aws shellcheck golangci-lint scikit-learn python-lint mkdocs actionlint >/dev/null
 
-ci-releases:
-	@bench/release.sh --quick && bench/release.sh --quick 6e5ed1a
+ci-release:
+	@bench/release.sh --quick
 
 ci-e2e:
 	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck' E2E_SKIP='|$$(E2E_SIMULATED)'

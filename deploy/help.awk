@@ -15,7 +15,7 @@ BEGIN {
 	FS = ":.*## "
 	everyday = "run up status logs down build check test fmt lint docs-serve clean help"
 	group("Local cluster and demos", "^(health|smoke-test|edge-demo)$")
-	group("Tests", "^(ci|fuzz|test-.*|release-check.*|release-suite)$")
+	group("Tests", "^(ci|fuzz|test-.*|release-check)$")
 	group("Linters", "^(lint|vet)")
 	group("Fault injection and drills", "-drill$|^(faults|fleet|rehearsal)|^(sim|sim-mutations|model|replay|mutations|soak)$")
 	group("Benchmarks", "^(bench|tune)")

@@ -78,7 +78,7 @@ test-deferred:
 	@$(go_test) -p 3 -timeout 30m -run "$$(cut -f 2 '$(DEFERRED)' | paste -sd '|')" $$(cut -f 1 '$(DEFERRED)' | sed 's|^$(CURDIR)|.|' | awk '!seen[$$0]++')
 
 # A dozen nodes share the machine. If each spins on all cores, the tests take a third more CPU time.
-test-e2e test-e2e-main test-e2e-extended test-race-all release-suite: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
+test-e2e test-e2e-main test-e2e-extended test-race-all: export TEST_CHILD_GOMAXPROCS ?= $(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))
 test-e2e test-e2e-main test-e2e-extended: TEST_FORMAT := testname
 
 test-e2e test-e2e-extended test-race-all: export TEST_CLUSTER := processes
@@ -138,19 +138,11 @@ test-jobs: ## interrupt TimescaleDB's scheduled jobs by readers, dumps and a cra
 
 test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart, Terraform and compose.yaml, including one installation in real pods
 
-.PHONY: release-check release-check-history release-suite test-inputs
+.PHONY: release-check test-inputs
 release-check: ## compare new and upgraded clusters and the chart with the previous release (BEFORE=REVISION AFTER=REVISION BINARY=FILE ONLY=new|upgraded|chart VERBOSE=1)
 	@deploy/tools.sh release-check helm >/dev/null
 	@CI=1 RELEASE_BEFORE='$(BEFORE)' RELEASE_AFTER='$(AFTER)' RELEASE_BINARY='$(abspath $(BINARY))' RELEASE_VERBOSE='$(VERBOSE)' \
-		$(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run '/($(ONLY))' -skip TestSuiteOf ./bench/internal/releasecheck
-
-release-suite: ## run the previous release's end-to-end tests, unchanged, against this one (ONLY='Backup|Restore' BEFORE=REVISION AFTER=REVISION BINARY=FILE PARALLEL=3)
-	@RELEASE_SUITE='$(or $(value ONLY),.)' RELEASE_PARALLEL='$(PARALLEL)' RELEASE_BEFORE='$(BEFORE)' RELEASE_AFTER='$(AFTER)' RELEASE_BINARY='$(abspath $(BINARY))' \
-		$(GO) test $(TEST_FLAGS) -count 1 -timeout 3h -v -run TestSuiteOf ./bench/internal/releasecheck
-
-release-check-history: ## show that release-suite finds three breaks of 1.2.0, and release-check the seven of 1.1.0 and the six of 1.0.0 (ONLY=1.1)
-	@deploy/tools.sh release-check helm >/dev/null
-	@CI=1 RELEASE_HISTORY=1 $(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run 'TestReleasedBreaksAreFound/$(ONLY)' ./bench/internal/releasecheck
+		$(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run '/($(ONLY))' ./bench/internal/releasecheck
 
 test-inputs: $(if $(BINARY),,build edge bin/sluice-mutations) ## run the reported cases in INPUTS, and list right, wrong and not run (ONLY='analytics ops3/05' SKIP=storage JOBS=2 PORT=21000)
 	@DASHBOARD=$(abspath deploy/grafana/dashboards/device.json) python3 -B bench/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \

@@ -50,11 +50,14 @@ func TestRollingUpgradeDrill(t *testing.T) {
 	if os.Getenv("UPGRADE_DRILL") == "" {
 		t.Skip("make upgrade-drill runs it")
 	}
-	for _, store := range []string{"files", "database"} {
+	for _, store := range []string{"files", "database", "timescaledb"} {
 		t.Run(store, func(t *testing.T) {
 			url := ""
-			if store == "database" {
+			switch store {
+			case "database":
 				url = pgtest.Start(t, pgtest.Options{FromTemplate: true}).Database(t)
+			case "timescaledb":
+				url = upgradeTimescale(t)
 			}
 			r := startRolling(t, 24, nil, url)
 			r.upAndBack()
@@ -63,8 +66,6 @@ func TestRollingUpgradeDrill(t *testing.T) {
 			r.wantShortWaits()
 		})
 	}
-	t.Run("timescaledb-converted", testRollbackAfterConversion)
-	t.Run("timescaledb-unconverted", testFinishBeforeConversion)
 	t.Run("kill", func(t *testing.T) {
 		r := startRolling(t, 4, manySnapshots, "")
 		r.signal = "KILL"
@@ -72,6 +73,22 @@ func TestRollingUpgradeDrill(t *testing.T) {
 		r.finish()
 		r.judge()
 	})
+}
+
+// upgradeTimescale returns an empty database with TimescaleDB, on the server that UPGRADE_DATABASE names.
+func upgradeTimescale(t *testing.T) string {
+	address := os.Getenv("UPGRADE_DATABASE")
+	if address == "" {
+		t.Skip("DATABASE names no TimescaleDB")
+	}
+	server, err := pgtest.Connect(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Close() })
+	url := server.Database(t)
+	server.Exec(t, url, "create extension if not exists timescaledb")
+	return url
 }
 
 // rolling is a cluster of the release before, with a device on every shard that publishes.
@@ -84,8 +101,6 @@ type rolling struct {
 	signal  string
 	fleet   []*bench.Survivor
 	stop    func()
-
-	afterRoll func() // optional checks
 }
 
 // releaseBinary returns the binary of a revision, or of the previous release for "".
@@ -105,17 +120,15 @@ func releaseBinary(t *testing.T, revision string) string {
 
 func startRolling(t *testing.T, shards uint32, environ []string, database string) *rolling {
 	t.Helper()
-	r := startIdleRolling(t, os.Getenv("UPGRADE_FROM"), shards, environ, database)
-	r.startFleet(shards)
-	return r
-}
-
-func startIdleRolling(t *testing.T, revision string, shards uint32, environ []string, database string) *rolling {
-	t.Helper()
-	r := &rolling{t: t, old: releaseBinary(t, revision), environ: environ, signal: "TERM"}
+	r := &rolling{t: t, old: releaseBinary(t, os.Getenv("UPGRADE_FROM")), environ: environ, signal: "TERM"}
 	r.c = testcluster.Start(t, func(o *devcluster.Options) {
-		o.Binary, o.Shards, o.Environ, o.Database, r.dir = r.old, shards, environ, database, o.Dir
+		o.Binary = r.old
+		o.Shards = shards
+		o.Environ = environ
+		o.Database = database
+		r.dir = o.Dir
 	})
+	r.startFleet(shards)
 	return r
 }
 
@@ -169,9 +182,6 @@ func (r *rolling) roll(refusal string, args ...string) {
 	}
 	r.t.Logf("after %v, longest wait of a device so far %v:\n%s", time.Since(began).Round(100*time.Millisecond), r.longest(), out)
 	goesOn(r.t, r.fleet)
-	if r.afterRoll != nil {
-		r.afterRoll()
-	}
 }
 
 // upAndBack leaves all nodes at this release, and the upgrade not finished.
@@ -222,7 +232,7 @@ func waitsForTheOperator(t *testing.T, n *devcluster.Node) {
 		if err != nil {
 			return err
 		}
-		return testenv.Expect(st.Upgrade != nil && st.Upgrade.State == v1.UpgradePending && st.FeatureLevel >= feature.Reversible && st.FeatureLevel < feature.Latest)
+		return testenv.Expect(st.Upgrade != nil && st.Upgrade.State == v1.UpgradePending && st.FeatureLevel >= feature.Minimum && st.FeatureLevel < feature.Latest)
 	})
 	testenv.Eventually(t, "the command tells what waits for it", func() bool {
 		out := succeeds(t, n, "cluster", "upgrade", "status")
@@ -255,11 +265,8 @@ func (r *rolling) finish() {
 	r.roll("can only be undone by restoring", "--binary", r.old, "--exec", "exit 9")
 
 	err = devcluster.Replace(t.Context(), r.dir, "n2", r.old)
-	says := func(cause, remedy string) bool {
-		return err != nil && strings.Contains(err.Error(), cause) && strings.Contains(err.Error(), remedy)
-	}
-	// From 0e649e7 on, a node reads the level in its data directory. Earlier releases are told by the cluster.
-	if !says("data directory is newer than this program", "or a later release; nothing was changed") && !says("the cluster is newer", "start it with the same release as the other nodes") {
+	if err == nil || !strings.Contains(err.Error(), "data directory is newer than this program") ||
+		!strings.Contains(err.Error(), "or a later release; nothing was changed") {
 		t.Errorf("the release before, started by hand: %v", err)
 	}
 	t.Log(err)

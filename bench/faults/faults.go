@@ -66,7 +66,7 @@ func All() []*Fault {
 
 // The metrics that more than one fault moves.
 const (
-	notAlive        = `sluice_gossip_members_count{state="`
+	notAlive        = `sluice_gossip_members{state="`
 	clockOffset     = "sluice_node_clock_offset_seconds"
 	restarted       = "process_start_time_seconds"
 	lostPings       = `sluice_gossip_pings_total{result="lost"`

@@ -29,7 +29,7 @@ import (
 )
 
 // lastRelease is the revision that the guard compares with unless it is told another.
-const lastRelease = "daa5f892"
+const lastRelease = "565e9ed6"
 
 // errSlower is the finding that the guard is for.
 var errSlower = errors.New("slower")

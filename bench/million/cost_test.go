@@ -23,7 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/pgtest"
 )
 
-// TestDatabaseCost is make bench-database. Version 1.0, the default mode and the batch window store the same fleet in
+// TestDatabaseCost is make bench-database. The previous release, the default mode and the batch window store the same fleet in
 // databases of their own: at the same time if there are three servers. All jobs that would ever process those rows then run
 // at once, so that a short run has the cost of their whole life.
 func TestDatabaseCost(t *testing.T) {

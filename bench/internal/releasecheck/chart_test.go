@@ -27,24 +27,10 @@ func compareCharts(t *testing.T, before, after release) map[string]string {
 	differences := map[string]string{}
 	for _, values := range files {
 		a := render(t, helm, earlier, values)
-		var chosen []string
-		if strings.Contains(a.stderr, "devicesService.coap ") { // an installation of that chart has made the choice
-			chosen = []string{"--set", "devicesService.coap=shared"}
-			a = render(t, helm, earlier, values, chosen...)
-		}
 		if a.code != 0 {
 			t.Fatalf("the earlier chart refuses %s: %s", values, a.stderr)
 		}
-		b := render(t, helm, later, values, chosen...)
-		// A refusal changes nothing in a cluster. If it names a value, the operator sets that.
-		if strings.Contains(b.stderr, "devicesService.coap ") {
-			layout := "shared"
-			if strings.Contains(a.stdout, "Service sluice-coap") {
-				layout = "separate"
-			}
-			t.Logf("%s: the chart asks for devicesService.coap; choosing %s", values, layout)
-			b = render(t, helm, later, values, "--set", "devicesService.coap="+layout)
-		}
+		b := render(t, helm, later, values)
 		t.Logf("%s: %d bytes %s", values, len(b.stdout), b.stderr)
 		if text := difference(a, b, time.Now()); text != "" {
 			differences["chart with "+filepath.Base(values)] = text
@@ -64,10 +50,10 @@ func (r release) chart(t *testing.T) string {
 }
 
 // render returns the lines that testdata/chart.jq prints for the resources.
-func render(t *testing.T, helm, chart, values string, flags ...string) result {
+func render(t *testing.T, helm, chart, values string) result {
 	var stderr strings.Builder
 	args := []string{"template", "sluice", chart, "--kube-version", "1.34.0", "--is-upgrade", "--values", values}
-	cmd := exec.CommandContext(t.Context(), helm, append(args, flags...)...)
+	cmd := exec.CommandContext(t.Context(), helm, args...)
 	cmd.Stderr = &stderr
 	manifests, err := cmd.Output()
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -96,18 +95,11 @@ func compareReleases(t *testing.T, before, after release) (found map[string]stri
 func TestBehaviourOfThePreviousRelease(t *testing.T) {
 	testenv.Extended(t)
 	before := build(t, os.Getenv("RELEASE_BEFORE"))
-	file := "testdata/differences/" + before.commit[:7] + ".txt"
-	accepted := acceptedDifferences(t, file)
-	found, complete := compareReleases(t, before, candidate(t))
-	for _, step := range slices.Sorted(maps.Keys(found)) {
-		if found[step] != accepted[step] {
-			t.Errorf("restore the behaviour. If this is an addition, or the earlier result was wrong, list it in %s:\n"+
-				"## %s\naddition|correction: REASON\n%s", file, step, found[step])
-		}
-	}
-	for step := range accepted {
-		if complete && found[step] == "" {
-			t.Errorf("%s: the difference in %s does not occur", step, file)
-		}
+	after := candidate(t)
+	_, entries := readSections(t, differencesFile)
+	announced := announcedNames(after.changelog(t), before.changelog(t))
+	found, complete := compareReleases(t, before, after)
+	for _, problem := range unexcused(found, complete, entries, announced) {
+		t.Error(problem)
 	}
 }

@@ -12,10 +12,10 @@ typed_file() {
 }
 
 ## rules
-prepare sluice anomalies rule set barrier 'barrier > 0' --on-open-command barrier
-prepare sluice anomalies rule set warm 'temperature > -15' --for 10m --clear 'temperature < -17' --devices 'id like "freezer-*"'
-prepare sluice anomalies rule set busy 'power > 4.2' --severity 80 --devices 'attributes.model = "meter"'
-api health-rules | jq -c '.rules[]'
+prepare sluice rule set barrier 'barrier > 0' --on-open-command barrier
+prepare sluice rule set warm 'temperature > -15' --for 10m --clear 'temperature < -17' --devices 'id like "freezer-*"'
+prepare sluice rule set busy 'power > 4.2' --severity 80 --devices 'attributes.model = "meter"'
+api rules | jq -c '.rules[]'
 
 ## a fault of a whole model
 prepare subscribe -c -i desk -t 'anomalies/#' -E
@@ -90,7 +90,7 @@ alerts '.rule'
 alerts '.rule | not'
 
 ## rule test
-sluice anomalies rule test 'temperature > -15' --for 10m --devices 'id like "freezer-*"' "${days[@]}" --json | jq -c .
+sluice rule test 'temperature > -15' --for 10m --devices 'id like "freezer-*"' "${days[@]}" --json | jq -c .
 
 ## ingest over MQTT
 publish -t devices/valve/telemetry -m "{\"timestamp\":$START,\"sensors\":{\"open\":true,\"flow\":{\"in\":1.5},\"mode\":\"AUTO\"}}"
@@ -121,7 +121,7 @@ outcome success sluice command show first --wait 60s
 outcome failure sluice command show second --wait 60s
 
 ## commands with hysteresis
-prepare sluice anomalies rule set full 'fill > 90' --clear 'fill < 60' --on-open-command close --on-clear-command open
+prepare sluice rule set full 'fill > 90' --clear 'fill < 60' --on-open-command close --on-clear-command open
 for value in 50 95 70 96 40; do now silo "\"fill\":$value"; done
 received silo
 
@@ -130,7 +130,7 @@ message old-silo "$START" '"fill":95' | store
 received old-silo
 
 ## commands for planned values
-prepare sluice anomalies rule set expensive 'price > 100' --on-open-command switch-off
+prepare sluice rule set expensive 'price > 100' --on-open-command switch-off
 now heater '"price":40'
 message heater $((BEGAN + 18 * 3600)) '"price":140' | store
 received heater
@@ -141,12 +141,12 @@ alerts '.device_id == "boiler"'
 received boiler
 
 ## commands for tagged series
-prepare sluice anomalies rule set overheated 'heat > 50' --on-open-command shut-down
+prepare sluice rule set overheated 'heat > 50' --on-open-command shut-down
 now cabinet '"heat":21,"heat{part=cpu}":64'
 alerts '.device_id == "cabinet"'
 received cabinet
 
-## commands of current rules
+## commands for an expression
 sluice rule set spread 'supply - return > 8' --on-open-command throttle >&2
 now pipe '"supply{loop=1}":60,"return{loop=1}":40'
 received pipe
@@ -192,19 +192,17 @@ outcome range sluice device delete-readings freezer-3 --sensor temperature --fro
 query freezer-3 --step all --agg max,count
 
 ## declared sensors
-# Version 1.0 lacks this kind of setting.
 echo '{kind: sensor, name: litres, spec: {sensor: litres, type: lifetime_counter, error_codes: [65535]}}' >litres.yaml
-if sluice apply -f litres.yaml >&2; then
-	minute=0
-	for value in 10 12 65535 15; do message tap $((START + 60 * minute++)) "\"litres\":$value"; done | store
-	query tap --step 1d --agg increase "${days[@]}"
-fi
+prepare sluice apply -f litres.yaml
+minute=0
+for value in 10 12 65535 15; do message tap $((START + 60 * minute++)) "\"litres\":$value"; done | store
+query tap --step 1d --agg increase "${days[@]}"
 
 ## errors
 outcome 'an unknown command' sluice nonsense
 outcome 'an unknown device' sluice device show nobody
 outcome 'an unknown attribute' query --by nothing --step all
-outcome 'an invalid rule' sluice anomalies rule set broken 'a >'
+outcome 'an invalid rule' sluice rule set broken 'a >'
 outcome 'invalid PromQL' sluice promql 'sum('
 outcome 'a missing file' sluice import missing.csv
 status devices/nobody
@@ -214,10 +212,9 @@ status 'export?devices=nobody'
 status telemetry -d 'no telemetry'
 
 ## alert topics
-# A release that publishes no summary can only be recognized by a timeout.
 collect() {
 	subscribe -c -i desk -t 'anomalies/#' -W 3 -v >>events || true
 	grep -q '^anomalies/model:x1 ' events
 }
-within 60 collect || true
+await collect
 sed -nE 's/^(anomalies\/(x1-[0-9]+|model:x1|silo)) .*"event":"(opened|closed)".*/\1 \3/p' events | sort -u

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Two closed clusters of the earlier release, with PostgreSQL. Before the step "restart", each gets the binary TARGET, which is
-# the later release for one of them. The operator reads no upgrade notes, and changes only the settings that the check names.
+# the later release for one of them. The operator changes no setting for the upgrade.
 # Three days ago, so that the times of readings are not masked.
 hour=$((BEGAN / 3600 * 3600 - 72 * 3600))
 
@@ -34,10 +34,8 @@ paged() { jq -se "any(.[].alerts[]; .device_id == \"$1\" and .kind == \"$2\" and
 # pipeline THRESHOLD: a deployment from Git, which loses no data or access, and sends no command
 pipeline() {
 	setting rule overflow "{condition: depth > $1, on_open: {command: drain}}" >rule.yaml
-	setting rule disk "{condition: disk > 90, on_open: {command: clean, payload: {path: '\${env:AGENT_LOGS}'}}}" >literal.yaml
 	outcome 'unchanged settings' sluice apply -f settings.yaml
 	outcome 'a new threshold' sluice apply -f rule.yaml
-	outcome 'a literal reference' sluice apply -f literal.yaml
 	outcome 'a ready mapping' sluice mapping set --ready tasmota
 }
 
@@ -64,11 +62,10 @@ sluice token create viewer --role viewer >viewer.token
 } >settings.yaml
 prepare sluice apply -f settings.yaml
 echo "rules: [{allow: publish, topics: 'plant/\${device}/state'}]" >policy.yaml
-echo 'dry_run: true' | cat - policy.yaml | prepare sluice policy set site-trial -
+prepare sluice policy set site policy.yaml
 prepare sluice notify set webhook on-call --to "$WEBHOOK" --severity critical
-prepare sluice anomalies rule set tank-full 'level > 90' --on-open-command close-valve
-# Version 1.0 has only the second command.
-sluice cluster security close --confirm >&2 || prepare sluice device logins required
+prepare sluice rule set tank-full 'level > 90' --on-open-command close-valve
+prepare sluice cluster security close --confirm
 pipeline 90
 
 ## readings before the upgrade
@@ -85,16 +82,7 @@ await paged hall rule
 flushed
 
 ## upgrade check
-# The releases up to 1.1 lack the command. It also fails if it has findings.
-[ "$TARGET" != "$BINARY" ] || exit 0
-"$TARGET" cluster upgrade check >findings 2>&1 || true
-cat findings >&2
-if grep -q site-trial findings; then
-	prepare sluice policy set site-trial policy.yaml
-fi
-if grep -q on-call findings; then
-	prepare sluice notify set webhook on-call --to "$WEBHOOK" --severity warning
-fi
+prepare "$TARGET" cluster upgrade check
 
 ## restart
 values mixer flow

@@ -1,5 +1,5 @@
 # The chart is upgraded before the image.
-image: {repository: registry.example.net/sluice, tag: 1.0.0}
+image: {repository: registry.example.net/sluice, tag: 1.3.0}
 settings:
   files:
     rules.yaml: "{kind: rule, name: warm, spec: {condition: temperature > -15}}"
