@@ -118,7 +118,7 @@ test-timescale-wasm:
 	@$(go_test) -timeout 30m -run "$$(grep '/store/postgres	' '$(DEFERRED)' | cut -f 2 | paste -sd '|')" ./store/postgres
 
 # TestWriterProcess is the child process of other tests.
-test-timescale: ## all tests that use a native TimescaleDB; fails if one is skipped (TIMESCALE=directory of its PostgreSQL programs, with 2.28.3 installed too)
+test-timescale: ## all tests that use a native TimescaleDB; fails if one is skipped (TIMESCALE=directory of its PostgreSQL programs)
 	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
 	@deploy/test-deps.sh
 	@tools=$$(deploy/tools.sh gotestsum) && mkdir -p $(TEST_LOGS) && export CI=1 JOBS_SEED=$(or $(SEED),1) UPGRADE_DRILL=1 && \

@@ -72,10 +72,5 @@ func Strings(value any, key string, change func(key, text string) string) any {
 	})
 }
 
-// Value replaces the secrets of a decoded JSON value in place.
-func Value(value any, replace func(secret string) string) any {
-	return Fields(nil).Value(value, replace, replace)
-}
-
 // Reference matches ${env:NAME}, which stands for a secret within a text. Its group is the name.
 var Reference = regexp.MustCompile(`\$\{env:([A-Za-z_][A-Za-z0-9_]*)\}`)

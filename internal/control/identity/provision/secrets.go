@@ -6,10 +6,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
-// Secrets returns the values of a template that only administrators may read: the URL of the hook, any part of which can be
-// a key, and constants below a name that denotes a secret. An unreadable template is secret as a whole.
-func Secrets(text string) []string { return DeclaredSecrets(text, nil) }
-
 // DeclaredSecrets is Secrets with further names that denote a secret.
 func DeclaredSecrets(text string, fields redact.Fields) []string {
 	root, err := decode(text)
