@@ -15,7 +15,7 @@ const accessKind = "access"
 
 // writeAccess creates one token per load, which keeps a long run below the cluster's limit.
 func (w *writer) writeAccess(ctx context.Context) error {
-	if w.plan.Previous || w.hasToken {
+	if w.hasToken {
 		return nil
 	}
 	w.hasToken = true

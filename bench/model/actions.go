@@ -39,7 +39,7 @@ var actions = []action{
 	{"check", 2, always, func(*run) []int { return once(true) }, (*run).check},
 	{"resend", 2, always, func(*run) []int { return once(true) }, (*run).resend},
 	{"feed", 0, always, func(*run) []int { return upTo(recordingParts+1, true) }, (*run).feed},
-	{"delete", 3, optional, func(r *run) []int { return upTo(len(devices), !r.previous) }, (*run).deleteDevice}, // 0e649e7 stalls on findings
+	{"delete", 3, optional, func(r *run) []int { return upTo(len(devices), true) }, (*run).deleteDevice},
 	{"revoke", 1, optional, func(*run) []int { return upTo(len(devices), true) }, (*run).revoke},
 	{"replay-letters", 1, optional, func(r *run) []int { return once(r.postgres && !r.databaseDown) }, (*run).replayLetters},
 
@@ -54,7 +54,7 @@ var actions = []action{
 	{"finish-upgrade", 12, always, func(r *run) []int { return once(!r.previous && !r.upgraded) }, (*run).finishUpgrade},
 
 	{"backup", 3, optional, func(r *run) []int { return upTo(2, r.series == nil) }, (*run).createBackup},
-	{"series", 3, optional, func(r *run) []int { return once(r.series == nil && !r.previous) }, (*run).startSeries},
+	{"series", 3, optional, func(r *run) []int { return once(r.series == nil) }, (*run).startSeries},
 	{"restore", 4, rewinds, func(r *run) []int { return upTo(min(2, len(r.backups)), r.upgraded && !r.databaseDown) }, (*run).restore},
 	{"lose-region", 6, rewinds, func(r *run) []int { return once(r.upgraded && r.databaseCopied) }, (*run).loseRegion},
 
@@ -72,8 +72,8 @@ var actions = []action{
 
 	{"correct", 3, optional, func(r *run) []int { return upTo(len(devices), r.hasMarks() && !r.databaseDown) }, (*run).correct},
 
-	{"backlog", 0, always, func(r *run) []int { return upTo(len(devices), r.hasSite()) }, (*run).drainBacklog},
-	{"site-resend", 0, always, func(r *run) []int { return once(r.hasSite()) }, (*run).resendThroughSite},
+	{"backlog", 0, always, func(r *run) []int { return upTo(len(devices), true) }, (*run).drainBacklog},
+	{"site-resend", 0, always, func(r *run) []int { return once(true) }, (*run).resendThroughSite},
 
 	{"migrate", 0, extra, func(r *run) []int {
 		return upTo(disturbances, r.upgraded && !r.postgres && (!r.plan.Tier || r.erasesTier))

@@ -15,7 +15,7 @@ const cleanupKind = cleanup.Kind
 
 // writeCleanup changes the setting once per load.
 func (w *writer) writeCleanup(ctx context.Context) error {
-	if w.plan.Previous || w.hasCleanup {
+	if w.hasCleanup {
 		return nil
 	}
 	w.hasCleanup = true
@@ -31,9 +31,6 @@ func (w *writer) writeCleanup(ctx context.Context) error {
 }
 
 func (r *run) readCleanup(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	list, err := cl.Settings(ctx, cleanup.Kind)
 	if err != nil || len(list) == 0 {
 		return err

@@ -41,7 +41,7 @@ func (r *run) start(ctx context.Context) error {
 	}
 	r.cluster, err = devcluster.Start(ctx, slog.New(slog.DiscardHandler), devcluster.Options{
 		Binary: r.binary(), Dir: r.cfg.Dir, Nodes: r.plan.Nodes, Zones: zones, MQTTPort: port, HTTPPort: port + r.plan.Nodes,
-		Shards: uint32(r.plan.Shards), Replicas: r.plan.Nodes, Database: r.databaseURL, FlushInterval: flush, Edge: r.hasSite(),
+		Shards: uint32(r.plan.Shards), Replicas: r.plan.Nodes, Database: r.databaseURL, FlushInterval: flush, Edge: true,
 		Environ: append([]string{"SLUICE_WAL_SEGMENT_MIB=1"}, environ...),
 	})
 	if err != nil {

@@ -42,7 +42,7 @@ func newFollower() *follower {
 	return &follower{delivered: map[key]bool{}, excused: map[key]bool{}, once: map[key]bool{}, latest: map[string]float64{}}
 }
 
-// hasFeed reports whether the run has consumers. It needs the latest feature level from the start.
+// hasFeed reports whether the run has consumers.
 func (r *run) hasFeed() bool { return r.hasMarks() }
 
 func createConsumers(ctx context.Context, cl *client.Client) error {

@@ -129,7 +129,7 @@ func (r *run) sortChunks(ctx context.Context, _ int) error {
 }
 
 func (r *run) canSort() bool {
-	return r.cfg.Timescale != "" && r.postgres && !r.plan.Previous && !r.databaseDown
+	return r.cfg.Timescale != "" && r.postgres && !r.databaseDown
 }
 
 func (r *run) copyDatabase(context.Context, int) error {

@@ -21,7 +21,7 @@ const (
 
 // writeDeparted deletes one meter per load.
 func (w *writer) writeDeparted(ctx context.Context) error {
-	if w.plan.Previous || w.hasDeparted {
+	if w.hasDeparted {
 		return nil
 	}
 	w.hasDeparted = true
@@ -37,9 +37,6 @@ func (w *writer) writeDeparted(ctx context.Context) error {
 }
 
 func (r *run) readDeparted(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	if r.postgres {
 		rows := observed{}
 		if err := r.addDepartedRows(ctx, rows); err != nil {

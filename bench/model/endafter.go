@@ -14,7 +14,7 @@ const endAfterKind = "end after"
 
 // writeEndAfter changes the setting once per load, to a time that no tank reaches.
 func (w *writer) writeEndAfter(ctx context.Context) error {
-	if w.plan.Previous || w.hasEndAfter {
+	if w.hasEndAfter {
 		return nil
 	}
 	w.hasEndAfter = true
@@ -25,9 +25,6 @@ func (w *writer) writeEndAfter(ctx context.Context) error {
 }
 
 func (r *run) readEndAfter(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	settings, err := cl.WatchSettings(ctx)
 	if err == nil && settings.EndAfter != v1.FormatEndAfter(anomaly.EndAfterUsual) {
 		into.add(key{endAfterKind, "", endAfterKind}, settings.EndAfter)

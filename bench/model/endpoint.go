@@ -13,7 +13,7 @@ const endpointKind = endpoint.Kind
 
 // writeEndpoint changes the setting once per load. Nothing connects to its host.
 func (w *writer) writeEndpoint(ctx context.Context) error {
-	if w.plan.Previous || w.hasEndpoint {
+	if w.hasEndpoint {
 		return nil
 	}
 	w.hasEndpoint = true
@@ -27,9 +27,6 @@ func (w *writer) writeEndpoint(ctx context.Context) error {
 }
 
 func (r *run) readEndpoint(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	settings, err := cl.Settings(ctx, endpointKind)
 	for _, s := range settings {
 		e, err := endpoint.Parse(string(s.Spec))

@@ -47,7 +47,6 @@ var kinds = []kind{
 	{name: departedKind, write: (*writer).writeDeparted, api: (*run).readDeparted},
 	{name: accessKind, write: (*writer).writeAccess, api: (*run).readAccess},
 	{name: sensorKind, write: (*writer).writeSensor, api: (*run).readSensors},
-	{name: meaningsKind, write: (*writer).writeMeanings, api: (*run).readMeanings},
 	{name: endpointKind, write: (*writer).writeEndpoint, api: (*run).readEndpoint},
 	{name: endAfterKind, write: (*writer).writeEndAfter, api: (*run).readEndAfter},
 	{name: cleanupKind, write: (*writer).writeCleanup, api: (*run).readCleanup},

@@ -40,7 +40,6 @@ type writer struct {
 	hasRule       bool          // see saveRule
 	hasDeparted   bool
 	hasSensor     bool
-	hasMeanings   bool
 	hasEndpoint   bool
 	hasEndAfter   bool
 	hasCleanup    bool

@@ -13,7 +13,7 @@ const teamKind = "team"
 
 // writeTeam changes a team once per load.
 func (w *writer) writeTeam(ctx context.Context) error {
-	if w.plan.Previous || w.hasTeam {
+	if w.hasTeam {
 		return nil
 	}
 	w.hasTeam = true
@@ -27,9 +27,6 @@ func (w *writer) writeTeam(ctx context.Context) error {
 }
 
 func (r *run) readTeam(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	settings, err := cl.Settings(ctx, teamKind)
 	for _, s := range settings {
 		team, err := people.ParseTeam(string(s.Spec))

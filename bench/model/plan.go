@@ -45,9 +45,9 @@ func Draw(seed uint64) Plan {
 		Seed: seed, Postgres: rng.IntN(3) > 0, Previous: rng.IntN(6) == 0,
 		Nodes: 1 + 2*rng.IntN(2), Shards: 1 + rng.IntN(shardsMax), Draw: drawnSteps,
 	}
-	p.Connectors = rng.IntN(3) == 0 && !p.Previous
-	p.Tier = rng.IntN(4) == 0 && !p.Previous
-	p.Window = rng.IntN(2) == 0 && p.Postgres && !p.Previous
+	p.Connectors = rng.IntN(3) == 0
+	p.Tier = rng.IntN(4) == 0
+	p.Window = rng.IntN(2) == 0 && p.Postgres
 	return p
 }
 

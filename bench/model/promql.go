@@ -12,7 +12,7 @@ import (
 // checkPromQL requires that PromQL sees the readings of the readings API, which the caller compares with the model. It skips
 // devices without a series: a rollback can remove one from the registry while a database keeps its rows.
 func (r *run) checkPromQL(ctx context.Context, cl *client.Client) error {
-	if !r.hasMarks() { // some nodes may be of the previous release
+	if !r.hasMarks() {
 		return nil
 	}
 	result, err := cl.PromQL(ctx, client.PromQLQuery{Expr: "count_over_time(v[2y])", At: time.Now().AddDate(1, 0, 0)})

@@ -15,7 +15,7 @@ const restraintKind = "restraint"
 
 // writeRestraints changes the client of both settings once per load.
 func (w *writer) writeRestraints(ctx context.Context) error {
-	if w.plan.Previous || w.hasRestraints {
+	if w.hasRestraints {
 		return nil
 	}
 	w.hasRestraints = true
@@ -37,9 +37,6 @@ func (w *writer) writeRestraints(ctx context.Context) error {
 }
 
 func (r *run) readRestraints(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	for _, kind := range []string{restraint.LimitKind, restraint.BlockKind} {
 		settings, err := cl.Settings(ctx, kind)
 		if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // A retention rule expires agedSensor, except in keptGroup. An item is an hour of one device with a reading every minute. It
@@ -54,9 +53,6 @@ func (r *run) expire(ctx context.Context, _ int) error {
 	}
 	if n%2 == 0 { // a slip: until the next review, only the grace period keeps these readings
 		err := r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
-			if status, err := cl.Status(ctx); err != nil || status.FeatureLevel < feature.Version12 {
-				return err
-			}
 			_, err := cl.RemoveFromGroup(ctx, keptGroup, keptDevice(n))
 			return err
 		})

@@ -15,7 +15,7 @@ const sensorKind = "sensor"
 
 // writeSensor declares one sensor per load, which keeps a long run below the cluster's limit.
 func (w *writer) writeSensor(ctx context.Context) error {
-	if w.plan.Previous || w.hasSensor {
+	if w.hasSensor {
 		return nil
 	}
 	w.hasSensor = true
@@ -29,9 +29,6 @@ func (w *writer) writeSensor(ctx context.Context) error {
 }
 
 func (r *run) readSensors(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	settings, err := cl.Settings(ctx, sensorKind)
 	for _, s := range settings {
 		var d sensor.Declaration

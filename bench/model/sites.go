@@ -31,13 +31,8 @@ var (
 	siteSettingKey = key{kind: siteKind, name: "devices"}
 )
 
-// hasSite reports whether the run has a site. It enrolls before the first checkpoint, so its certificate must always work.
-func (r *run) hasSite() bool { return !r.plan.Previous }
-
+// enrollSite precedes the first checkpoint, so the certificate of the site must always work.
 func (r *run) enrollSite(ctx context.Context) error {
-	if !r.hasSite() {
-		return nil
-	}
 	return r.set(ctx, siteSettingKey, "d*", func(ctx context.Context, cl *client.Client) error {
 		e, err := cl.CreateSite(ctx, v1.SiteRequest{ID: siteID, SiteSettings: v1.SiteSettings{Devices: []string{"d*"}}})
 		if errors.Is(err, v1.ErrConflict) { // the response with the certificate was lost
@@ -106,9 +101,6 @@ func parseMessages(messages []message) (parsed []telemetry.Message, err error) {
 }
 
 func (w *writer) writeThroughSite(ctx context.Context) error {
-	if !w.hasSite() {
-		return nil
-	}
 	now := time.Now().UnixMicro()
 	a := telemetry.Anomaly{ID: siteAlertSource + ":", Device: w.device(), Opened: now, Closed: now, Cause: "model: site", Severity: 60}
 	a.ID = anomalies.EdgeID(&a)
@@ -144,9 +136,6 @@ func (r *run) resendThroughSite(ctx context.Context, _ int) error {
 }
 
 func (r *run) readSite(ctx context.Context, cl *client.Client, into observed) error {
-	if !r.hasSite() {
-		return nil
-	}
 	site, err := cl.Site(ctx, siteID)
 	if err != nil || site.State == v1.SiteUnknown {
 		return cmp.Or(err, fmt.Errorf("the state of the site is unknown: %q", site.Problems))

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // The slips of an operator. None may lose anything, so the model does not change. The action expire has a third, in a group.
@@ -18,7 +17,7 @@ const (
 )
 
 func (r *run) possibleSlips() (slips []int) {
-	if r.expiries == 0 || r.previous || !r.upgraded || r.databaseDown { // only expire writes old readings
+	if r.expiries == 0 || !r.upgraded || r.databaseDown { // only expire writes old readings
 		return nil
 	}
 	if len(r.members()) > 1 {
@@ -28,15 +27,6 @@ func (r *run) possibleSlips() (slips []int) {
 }
 
 func (r *run) slip(ctx context.Context, which int) error {
-	var level uint32
-	err := r.callAttended(ctx, func(ctx context.Context, cl *client.Client) error {
-		status, err := cl.Status(ctx)
-		level = status.FeatureLevel
-		return err
-	})
-	if err != nil || level < feature.Version12 {
-		return err
-	}
 	if which == slipInFile {
 		return r.shortenOneFile(ctx)
 	}

@@ -39,8 +39,8 @@ func markedKey(device string, micros int64, sensor string, value float64, text *
 	return k
 }
 
-// hasMarks reports whether the load includes marked readings. After an upgrade, a rollback could lower the feature level.
-func (r *run) hasMarks() bool { return !r.plan.Previous && len(r.cfg.Recordings) == 0 }
+// hasMarks reports whether the load includes marked readings.
+func (r *run) hasMarks() bool { return len(r.cfg.Recordings) == 0 }
 
 func (r *run) newText() string { return "S" + strconv.FormatInt(r.unique()%50, 10) }
 

@@ -15,7 +15,7 @@ const wideViewKind = wideview.Kind
 
 // writeWideView changes the sensor of the view's column once per load.
 func (w *writer) writeWideView(ctx context.Context) error {
-	if w.plan.Previous || w.hasWideView {
+	if w.hasWideView {
 		return nil
 	}
 	w.hasWideView = true
@@ -29,9 +29,6 @@ func (w *writer) writeWideView(ctx context.Context) error {
 }
 
 func (r *run) readWideViews(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	settings, err := cl.Settings(ctx, wideViewKind)
 	for _, s := range settings {
 		var declared wideview.View
