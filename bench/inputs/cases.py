@@ -45,7 +45,8 @@ def entries(folder: Path) -> Iterator[Case]:
 def scripts(folder: Path) -> list[Case]:
     python = "\n".join(path.read_text() for path in folder.glob("*.py"))
     shell = "\n".join(path.read_text() for path in folder.glob("*.sh"))
-    libraries = {"lib", *re.findall(r"^(?:from|import) (\w+)", python, re.MULTILINE), *re.findall(r"(\w+)\.py\b", shell)}
+    imports = re.findall(r"^(?:from|import) (\w+(?:, \w+)*)", f"{python}\n{shell}", re.MULTILINE)
+    libraries = {"lib", *", ".join(imports).split(", "), *re.findall(r"(\w+)\.py\b", shell)}
     paths = [path for path in folder.iterdir() if path.suffix in (".sh", ".py", ".c") and path.stem not in libraries]
     return [Case(f"{folder.name}/{path.name}", path) for path in sorted(paths or folder.glob("*.md"))]
 

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import cases
 import ports
+import renames
 import tools
 
 CLEANUP_SECONDS = 30
@@ -124,8 +125,7 @@ def select(options: argparse.Namespace) -> list[cases.Case]:
     return [case for case in known if not options.only or case.is_among(options.only)]
 
 
-def main() -> None:
-    options = parse_arguments()
+def run_selected(options: argparse.Namespace) -> None:
     selected = select(options)
     tools.extend_environment()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -141,6 +141,14 @@ def main() -> None:
         pool.shutdown(cancel_futures=True)
     print(", ".join(f"{count} {result}" for result, count in counts.items()))
     sys.exit(1 if counts["wrong"] else 0)
+
+
+def main() -> None:
+    options = parse_arguments()
+    with tempfile.TemporaryDirectory() as inputs:
+        renames.copy(options.inputs, Path(inputs))
+        options.inputs = Path(inputs)
+        run_selected(options)
 
 
 if __name__ == "__main__":
