@@ -1,6 +1,5 @@
 # docker build -f deploy/Dockerfile -t sluice .
 # The same files as in the archive of make image, for machines that have a container engine and no Go.
-# It names no user, because volumes of earlier releases are root's: start new nodes with --user 65532:65532.
 FROM docker.io/library/golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -13,6 +12,7 @@ RUN make binary DIST=/dist && \
 
 FROM scratch
 COPY --from=build /image/ /
+USER 65532:65532
 VOLUME /var/lib/sluice
 EXPOSE 1883 8883 8080 7400 7401 7401/udp
 ENTRYPOINT ["/sluice"]

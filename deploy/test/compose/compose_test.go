@@ -145,7 +145,7 @@ func TestDrillDockerfileMakesTheFilesOfMakeImage(t *testing.T) {
 
 	describe := func(image string) string {
 		in := engine.Shell{Dir: sh.Run(t, "podman", "image", "mount", image)}
-		return sh.Run(t, "podman", "inspect", "--format", "{{with .Config}}{{.Entrypoint}} {{.Cmd}} {{.Volumes}} {{.ExposedPorts}}{{end}}", image) + "\n" +
+		return sh.Run(t, "podman", "inspect", "--format", "{{with .Config}}{{.User}} {{.Entrypoint}} {{.Cmd}} {{.Volumes}} {{.ExposedPorts}}{{end}}", image) + "\n" +
 			in.Run(t, "sh", "-c", `find etc sluice tmp var -printf '%p %m %U:%G\n' -type f -exec sha256sum {} \; | sort`)
 	}
 	built, made := describe("localhost/built:1"), describe("localhost/made:1")

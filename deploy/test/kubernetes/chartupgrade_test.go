@@ -41,18 +41,9 @@ func TestChartAsksBeforeTwoServicesClaimOneAddress(t *testing.T) {
 	}
 }
 
-func TestChartNamesNoOwnerForAnImageOf10(t *testing.T) {
-	for image, want := range map[string]bool{
-		"tag: v1.0.0":                   false,
-		"tag: 1.0.0_6e5ed1a05d87":       false,
-		"tools: 'r:1.0.0'":              false,
-		"tag: 1.1.0":                    true,
-		"tag: 1.0.0, tools: 'r:1.1.0'":  true,
-		"tag: v1.0.0-214-g2854331fc686": true,
-	} {
-		values := "image: {" + image + "}\nsettings: {files: {a: 'kind: rule'}}"
-		if out := run(t, values, "helm", "template", "sluice", chart, "--values", "-"); strings.Contains(out, "--owner=helm") != want {
-			t.Errorf("%s: want --owner to be passed: %v", image, want)
-		}
+func TestChartNamesTheOwnerOfItsSettings(t *testing.T) {
+	out := run(t, "settings: {files: {a: 'kind: rule'}}", "helm", "template", "sluice", chart, "--values", "-")
+	if !strings.Contains(out, "--owner=helm, --take-over=none") {
+		t.Errorf("the Job applies the settings without an owner:\n%s", out)
 	}
 }

@@ -21,7 +21,7 @@ import (
 // release before.
 func TestFiles(t *testing.T) {
 	r := newRelease(t)
-	r.helm(t, "--values", chart+"/values-before.yaml", "--set", "image.tag=before,image.tools=localhost/sluice:new")
+	r.helm(t, "--set", "image.tag=before")
 	secret, id := r.key(t, "cluster-secret"), r.whole(t, 3).ClusterID
 	l := publish(t)
 	l.step(t, "new release and rollback", func(t *testing.T) {

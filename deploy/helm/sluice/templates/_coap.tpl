@@ -9,7 +9,7 @@
     {{- $address := "(?i)(hostname|dns-label-name|load-?balancer-?ip(s|v4|v6)?|[-/]ips|eip-allocations|ip(v4|v6)?-address(es)?|pip-name|load-?balancer-id)$" -}}
     {{- range $key, $_ := $service.annotations -}}
       {{- if and (regexMatch $address $key) (not (hasKey ($service.coapAnnotations | default dict) $key)) -}}
-        {{- fail (printf "the Services for MQTT and CoAP would both claim %s: set devicesService.coap to shared for one Service, as in chart 1.0, or to separate with another address in devicesService.coapAnnotations" $key) -}}
+        {{- fail (printf "the Services for MQTT and CoAP would both claim %s: set devicesService.coap to shared for one Service, or to separate with another address in devicesService.coapAnnotations" $key) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

@@ -7,9 +7,6 @@
 {{- if and $files .Values.replicas .Values.init }}
 {{- $name := include "sluice.name" . }}
 {{- $client := include "sluice.client" (list . (printf "%s.%s.svc" $name .Release.Namespace)) }}
-{{- /* Version 1.0 rejects --owner. A variable cannot replace the flag, because 1.1 would ignore it and prune the settings of others. */}}
-{{- $image := .Values.image.tools | default (include "sluice.image" .) }}
-{{- $owner := regexMatch ":(v?1\\.0(\\.0)?|(1\\.0\\.0_)?6e5ed1a[0-9a-f]*)(-[a-z][a-z0-9]*)?$" $image | ternary "" $settings.owner }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -52,7 +49,7 @@ spec:
       containers:
         - name: apply
           {{- include "sluice.tool" . | nindent 10 }}
-          args: [apply, --file=/settings{{ with $owner }}, --owner={{ . }}, --take-over=none{{ end }}{{ range $settings.prune }}, --prune-kinds={{ . }}{{ end }}{{ if $settings.confirm }}, --confirm{{ end }}]
+          args: [apply, --file=/settings{{ with $settings.owner }}, --owner={{ . }}, --take-over=none{{ end }}{{ range $settings.prune }}, --prune-kinds={{ . }}{{ end }}{{ if $settings.confirm }}, --confirm{{ end }}]
           env: {{- $client | nindent 12 }}
           {{- with $settings.secret }}
           envFrom: [{secretRef: {name: {{ . }}}}]
