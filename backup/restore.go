@@ -21,7 +21,6 @@ import (
 	"github.com/sluice-iot/sluice/api/transfer"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -49,8 +48,6 @@ type RestoreOptions struct {
 	DryRun         bool // change nothing
 	// KeepCommands leaves open commands open, and begins no hold. It is safe only if no device was served after the backup.
 	KeepCommands bool
-	// Hold also begins a hold for a cluster that keeps meaning.Set.RestoreWithoutHold, as all before version 1.2 do.
-	Hold bool
 	// Isolated makes a copy that can run beside the original, but never replace it.
 	Isolated bool
 	// Progress is told what is being done, and how many shards have it, from any goroutine; it may be nil.
@@ -78,7 +75,6 @@ type restore struct {
 	stored []telemetry.Watermarks // nil without a database
 
 	ended     atomic.Int64 // commands
-	keptOpen  atomic.Int64 // commands
 	hold      int64        // see transfer.Plan
 	compared  atomic.Int64
 	rowless   map[telemetry.ShardID]bool // see skipRowless
@@ -98,18 +94,13 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	if opt.Progress == nil {
 		opt.Progress = func(string, int, int) {}
 	}
-	stored, err := meaning.Parse(c.Settings[meaning.Kind][meaning.Kind])
-	if err != nil {
-		return out, err
-	}
-	continues := opt.KeepCommands || opt.Isolated
 	q := &transfer.Restore{
 		Backup: string(m.ID), Of: m.Cluster, Replicas: opt.Replicas, Nodes: opt.Nodes,
 		Authority: c.Settings[authority.Kind][authority.Kind], Secret: opt.Secret, Isolated: opt.Isolated, Check: true,
-		Hold:   !continues && (opt.Hold || !meaning.InForce(m.Cluster.Feature, stored).RestoreWithoutHold),
+		Hold:   !opt.KeepCommands && !opt.Isolated,
 		Sealed: sealedSettings(c.Settings), SecretLost: opt.WithoutAuthority,
 	}
-	plan, err := beginRestore(ctx, target, q)
+	plan, err := target.BeginRestore(ctx, q)
 	if err != nil {
 		return out, err
 	}
@@ -125,10 +116,6 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		if !opt.Isolated {
 			out.Undone = r.undone(ctx, m)
 		}
-		if !continues && !q.Hold {
-			out.Undone = append(out.Undone, "canceled jobs and commands may run again, because the cluster began before version 1.2: "+
-				"restore with --hold, or check `sluice job list` and `sluice command list` before devices reconnect")
-		}
 		if opt.DryRun {
 			out.Notes = append(out.Notes, plan.Unusable...)
 			return out, nil
@@ -138,12 +125,6 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		}
 		if n := x.ended.Load(); n > 0 {
 			out.Notes = append(out.Notes, fmt.Sprintf("open commands that were ended because they may have been executed or canceled since: %d; see `sluice command list --status timed_out`", n))
-		}
-		if n := x.keptOpen.Load(); n > 0 && x.hold == 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("open commands that will be delivered, because the backup predates feature level 20: %d; check `sluice command list` before devices reconnect", n))
-		}
-		if q.Hold && x.hold == 0 {
-			out.Undone = append(out.Undone, "canceled jobs may run again, because these nodes cannot withhold them: check `sluice job list` before devices reconnect")
 		}
 		out.Compared = int(x.compared.Load())
 		out.Notes = append(out.Notes, slices.DeleteFunc(x.misplaced, func(note string) bool { return note == "" })...)
@@ -176,15 +157,6 @@ func sealedSettings(all transfer.Settings) transfer.Settings {
 		}
 	}
 	return sealed
-}
-
-// beginRestore refuses nodes that ignore the request for isolation.
-func beginRestore(ctx context.Context, target Target, q *transfer.Restore) (transfer.Plan, error) {
-	plan, err := target.BeginRestore(ctx, q)
-	if err == nil && q.Isolated && !plan.Isolated {
-		err = errors.New("--isolated needs nodes of version 1.1 or later")
-	}
-	return plan, err
 }
 
 // covers reports whether a database has everything that some watermarks claim.
@@ -275,7 +247,7 @@ func (x *restore) fill(ctx context.Context, q *transfer.Restore, firmware map[st
 	}
 	defer x.logs.close()
 	q.Check = false
-	plan, err := beginRestore(ctx, x.target, q)
+	plan, err := x.target.BeginRestore(ctx, q)
 	if err != nil || plan.Done {
 		return plan.Cluster, err
 	}
@@ -365,9 +337,7 @@ func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *repla
 		return nil, seed, err
 	}
 	if !x.KeepCommands {
-		ended, kept := state.EndCommands(time.Now().UnixMicro())
-		x.ended.Add(int64(ended))
-		x.keptOpen.Add(int64(kept))
+		x.ended.Add(int64(state.EndCommands(time.Now().UnixMicro())))
 	}
 	if x.hold != 0 {
 		state.BeginHold(x.hold)

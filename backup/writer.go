@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -137,7 +136,7 @@ func (w *Writer) cut(ctx context.Context, cluster Source) (m *Manifest, err erro
 		return nil, errResized
 	}
 	// Below the level, the release before must be able to restore the backup, so no shard may have been sealed meanwhile.
-	if !now.Equal(m.Cluster.Layout) || m.Cluster.Feature < feature.ResizeBackups && now.ResizeAttempt != m.Cluster.ResizeAttempt {
+	if !now.Equal(m.Cluster.Layout) {
 		return nil, errResized
 	}
 	return m, nil

@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/internal/hold"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (s *Service) now() int64 {
@@ -19,7 +18,7 @@ func (s *Service) now() int64 {
 func (s *Service) holdFor(begun *record, q *transfer.Restore) (int64, error) {
 	switch continues := begun != nil && begun.Backup == q.Backup; {
 	case continues && begun.Hold != 0 && !q.Hold:
-		return 0, conflict("this restore was begun with a hold: continue with --hold instead of --keep-commands, or empty the data directories")
+		return 0, conflict("this restore was begun with a hold: continue without --keep-commands, or empty the data directories")
 	case continues && begun.Hold == 0 && q.Hold:
 		return 0, conflict("this restore was begun without a hold, as with --keep-commands: continue in the same way, or empty the data directories")
 	case continues:
@@ -32,7 +31,7 @@ func (s *Service) holdFor(begun *record, q *transfer.Restore) (int64, error) {
 
 // addHold adds the hold of a restore to its settings, and returns the notes about it.
 func (s *Service) addHold(settings transfer.Settings, r *record) []string {
-	if r.Hold == 0 || s.Meta.State().Feature < feature.Version12 {
+	if r.Hold == 0 {
 		return nil
 	}
 	// Shadows know the time of a value only to the second, so none may be written in the second of the hold.

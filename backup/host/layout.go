@@ -3,21 +3,17 @@ package host
 import (
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // layout is how the devices of a cluster are spread over its shards. It leaves out the groups that a resize has added and not used
-// yet: they are empty, and may not have started. The error is for a moment at which no backup can be made.
-func layout(st *meta.State) (transfer.Layout, error) {
-	if z := st.Resize; z != nil && z.Phase != meta.Preparing && st.Feature < feature.ResizeBackups {
-		return transfer.Layout{}, conflict("the number of shards is changing from %d to %d: try again when `sluice shards resize` has finished", z.From, z.To)
-	}
+// yet: they are empty, and may not have started.
+func layout(st *meta.State) transfer.Layout {
 	groups := uint32(len(st.Table))
 	for groups > st.Shards && st.Seeds[telemetry.ShardID(groups-1)] != nil {
 		groups--
 	}
-	return transfer.Layout{Shards: st.Shards, Groups: groups, Earlier: st.Earlier, Resizes: st.Resizes}, nil
+	return transfer.Layout{Shards: st.Shards, Groups: groups, Earlier: st.Earlier, Resizes: st.Resizes}
 }
 
 // initSpec begins a cluster with a layout.

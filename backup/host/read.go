@@ -54,9 +54,7 @@ func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Descri
 		return d, unavailable(errors.New("this node is switching to the cluster's store"))
 	}
 	d.Cluster = transfer.Cluster{ID: st.ClusterID, Origin: Origin(st), Database: s.Files == nil, Feature: st.Feature, Version: s.Version, SettingsVersion: 1}
-	if d.Layout, err = layout(st); err != nil {
-		return d, err
-	}
+	d.Layout = layout(st)
 	if r := recordOf(st); r != nil {
 		d.RestoredFrom = r.Backup
 	}

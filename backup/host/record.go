@@ -113,29 +113,3 @@ func (s *Service) RestoredFrom(shard telemetry.ShardID) (cluster string, index u
 	}
 	return "", 0
 }
-
-// doubtFor is how long after a restore devices may send again what the old cluster has stored and the backup does not know.
-const doubtFor = 7 * 24 * time.Hour
-
-// doubtAhead is for devices whose clocks are fast.
-const doubtAhead = 10 * time.Minute
-
-// Doubt marks the rows of a batch that a database may have from the old cluster, which has gone on behind its backup. The
-// database then leaves out those that it finds.
-//
-// Deprecated: the database does this itself once a shard is claimed, see postgres.DB.Claim.
-func (s *Service) Doubt(b *telemetry.Batch) {
-	r := s.restored.Load()
-	if r == nil {
-		return
-	}
-	if int(b.Shard) < len(r.Indexes) && b.From < r.Indexes[b.Shard] && !b.Lost {
-		b.Refill = true
-	}
-	if time.Since(r.Done) > doubtFor {
-		return
-	}
-	for i, before := 0, r.Done.Add(doubtAhead).UnixMicro(); i < len(b.Rows); i++ {
-		b.Rows[i].Again = b.Rows[i].Again || b.Rows[i].Time <= before
-	}
-}

@@ -22,8 +22,6 @@ import (
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/store/postgres"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -65,7 +63,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 		return p, nil
 	}
 	pending := record{Backup: q.Backup, Cluster: q.Of.ID, Database: q.Of.Database}
-	pending.Meanings = meaning.Inherited(q.Of.Feature, feature.Latest).Text()
+	pending.Meanings = impliedMeanings(q.Of.Feature)
 	if pending.Hold, err = s.holdFor(recordOf(st), q); err != nil {
 		return p, err
 	}
@@ -85,9 +83,7 @@ func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p tran
 		p.Cluster = s.Meta.State().ClusterID
 		p.Shards, err = s.awaitStaged(ctx, q.Backup)
 	}
-	if s.Meta.State().Feature >= feature.Version12 {
-		p.Hold = pending.Hold
-	}
+	p.Hold = pending.Hold
 	return p, unavailable(err)
 }
 
@@ -107,7 +103,7 @@ func (s *Service) possible(st *meta.State, q *transfer.Restore) (spec meta.InitS
 		return spec, err
 	}
 	if st.Initialized() {
-		if l, _ := layout(st); !l.Equal(q.Of.Layout) || Origin(st) != q.Of.Origin {
+		if !layout(st).Equal(q.Of.Layout) || Origin(st) != q.Of.Origin {
 			return spec, conflict("these nodes have started restoring backup %s, which is from another cluster or has different shards: restore that backup, or empty their data directories", recordOf(st).Backup)
 		}
 		return spec, nil
@@ -184,9 +180,6 @@ func (s *Service) staged(ctx context.Context, backup string) ([]transfer.Staged,
 	ctx, cancel := context.WithTimeout(ctx, syncMax)
 	defer cancel()
 	st, have := s.Meta.State(), map[string]map[telemetry.ShardID]transfer.Staged{}
-	if Isolated(st) && st.Feature < feature.Version11 {
-		return nil, errors.New("an isolated copy needs version 1.1 or later on all nodes")
-	}
 	for _, a := range stagedMethod.AskAll(ctx, s.Nodes, s.Meta.Peers(), backup) {
 		if a.Err != nil {
 			return nil, fmt.Errorf("a restore needs all nodes, but %s is not participating: %w", nameOf(a.Peer), a.Err)
@@ -299,9 +292,7 @@ func (s *Service) finish(ctx context.Context, q *transfer.Finish, r *record) (no
 		return nil, err
 	}
 	settings := maps.Collect(maps.All(q.Settings))
-	if r.Meanings != "" {
-		settings[meaning.Kind] = map[string]string{meaning.Kind: r.Meanings}
-	}
+	r.addMeanings(settings)
 	notes = slices.Concat(notes, s.addHold(settings, r), s.keepClosed(settings))
 	if err := s.replaceSettings(ctx, settings); err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
@@ -143,17 +142,11 @@ func (s *State) Retire(at device.At, id string) {
 	}
 }
 
-// isWrite reports whether an edge agent might write the command to a machine.
-func (c *Command) isWrite() bool {
-	var request struct{ Sensor, Value json.RawMessage }
-	return json.Unmarshal(c.Payload, &request) == nil && request.Sensor != nil && request.Value != nil
-}
-
-// EndRestored ends the open commands in the state of a backup, or only the writes among them. They may have been executed or
-// canceled since. It runs outside the log, so it publishes no events.
-func (s *State) EndRestored(now int64, onlyWrites bool) (ended, kept int) {
+// EndRestored ends the open commands in the state of a backup. They may have been executed or canceled since.
+// It runs outside the log, so it publishes no events.
+func (s *State) EndRestored(now int64) (ended int) {
 	const reason = "it was open in the restored backup, so its outcome is unknown; it is not sent again"
-	return s.endUnknown(now, reason, func(c *Command) bool { return !onlyWrites || c.isWrite() })
+	return s.endUnknown(now, reason, func(*Command) bool { return true })
 }
 
 // EndBefore is EndRestored for the commands that were sent before a rollback was detected.
@@ -162,7 +155,7 @@ func (s *State) EndBefore(now, before int64) {
 	s.endUnknown(now, reason, func(c *Command) bool { return c.Created < before })
 }
 
-func (s *State) endUnknown(now int64, reason string, selects func(*Command) bool) (ended, kept int) {
+func (s *State) endUnknown(now int64, reason string, selects func(*Command) bool) (ended int) {
 	var open []Command
 	s.open.Ascend(func(c *Command) bool {
 		open = append(open, *c)
@@ -181,5 +174,5 @@ func (s *State) endUnknown(now int64, reason string, selects func(*Command) bool
 		s.put(&c)
 		ended++
 	}
-	return ended, len(open) - ended
+	return ended
 }

@@ -129,15 +129,3 @@ type Place struct {
 // Done reports whether everything has been read.
 func (c *Cursor) Done() bool { return c.Begun && len(c.Rest) == 0 }
 
-// Retained lists the retained messages that match a filter and have not expired at now.
-//
-// Deprecated: use [State.Kept], which can be read without holding up the state machine.
-func (st *State) Retained(filter string, now int64) (out []*Message) {
-	st.retained.match(filter, "", func(m *Message) bool {
-		if !m.Expired(now) {
-			out = append(out, m)
-		}
-		return true
-	})
-	return out
-}

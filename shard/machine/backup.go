@@ -16,7 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/shadow"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -124,12 +123,11 @@ func (m *Machine) MarkUnflushed() {
 }
 
 // EndCommands ends the open commands for a restore at the time now, and counts them. The index stays.
-// Earlier releases promised to restore open commands, so in their backups only writes to machines end.
-func (m *Machine) EndCommands(now int64) (ended, kept int) {
+func (m *Machine) EndCommands(now int64) (ended int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c, _ := m.component(commands.Kind) // every shard has it
-	return c.(*commands.State).EndRestored(now, m.at().Level < feature.Version11)
+	return c.(*commands.State).EndRestored(now)
 }
 
 // SwitchedAt is the index at which the shard last switched to another number of shards; 0 if it never has.

@@ -235,8 +235,7 @@ type backupRestoreCmd struct {
 	DatabaseBehind   bool               `help:"Continue even if some rows are missing from both the database and the backup."`
 	AllowMisplaced   bool               `help:"Continue even if a shard holds devices that belong to another shard; their state becomes inaccessible."`
 	Isolated         bool               `help:"Restore a copy for a rehearsal, which acts on no device, receiver, connector or storage of the original."`
-	Hold             bool               `xor:"hold" help:"Withhold earlier jobs, actions and messages from devices also if the cluster began before version 1.2."`
-	KeepCommands     bool               `xor:"hold" help:"Continue the commands, jobs, actions and messages of the backup. Safe only if the old cluster served no device after it."`
+	KeepCommands     bool               `help:"Continue the commands, jobs, actions and messages of the backup. Safe only if the old cluster served no device after it."`
 	DryRun           bool               `help:"Only check whether the backup can be restored onto these nodes."`
 	JSON             bool               `name:"json" help:"Print JSON."`
 }
@@ -244,7 +243,6 @@ type backupRestoreCmd struct {
 func (c *backupRestoreCmd) Run(ctx context.Context) error {
 	opt := backup.RestoreOptions{Replicas: c.Replicas, Nodes: c.Nodes, WithoutAuthority: c.WithoutAuthority, DatabaseBehind: c.DatabaseBehind, AllowMisplaced: c.AllowMisplaced, DryRun: c.DryRun}
 	opt.KeepCommands = c.KeepCommands
-	opt.Hold = c.Hold
 	opt.Isolated = c.Isolated
 	if c.SecretFile != "" {
 		b, err := os.ReadFile(c.SecretFile)
