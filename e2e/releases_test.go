@@ -62,40 +62,55 @@ func TestDataOfEarlierReleasesOpensWhole(t *testing.T) {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no data of earlier releases: %v", err)
 	}
-	withClock := testbin.WithClock(t)
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			t.Parallel()
-			level, dir, then := releaseLevel(t, archive), "", []string(nil)
-			c := testcluster.Start(t, func(o *devcluster.Options) {
-				if out, err := exec.CommandContext(t.Context(), "tar", "-xJf", archive, "-C", o.Dir).CombinedOutput(); err != nil {
-					t.Fatalf("unpack: %v\n%s", err, out)
-				}
-				dir, then = o.Dir, []string{whenItWasWritten(t, o.Dir)}
-				if level >= feature.Tiering {
-					server := s3test.Start(t)
-					copyObjects(t, bucket.Dir(filepath.Join(dir, "bucket")), bucketOf(t, server))
-					then = append(then, server.Environ()...)
-				}
-				o.Shards, o.Binary, o.Environ = 0, withClock, then // as many shards as it was made with
-			})
-			wantRelease(t, level, level, c.Nodes())
-			if level >= feature.Operations {
-				n := standby(t, func(o *devcluster.Options) { o.Nodes, o.Binary, o.Environ = 1, withClock, then }).Nodes()[0]
-				releaseBackup(t, dir).run(t, n, "restore", "--secret-file", filepath.Join(dir, "secret"))
-				if level >= feature.Version11 { // earlier backups go on without a hold
-					succeeds(t, n, "cluster", "resume", "--confirm")
-				}
-				wantRelease(t, level, feature.Latest, []*devcluster.Node{n, n}) // a restored cluster has the level of its nodes
+			r := unpackRelease(t, archive)
+			wantRelease(t, r.level, feature.Minimum, testcluster.Start(t, r.open).Nodes())
+			if r.level >= feature.Operations {
+				n := standby(t, func(o *devcluster.Options) { o.Nodes, o.Binary, o.Environ = 1, r.binary, r.environ }).Nodes()[0]
+				releaseBackup(t, r.dir).run(t, n, "restore", "--secret-file", filepath.Join(r.dir, "secret"))
+				wants(t, "the open command", succeeds(t, n, "command", "list", "--status", "timed_out"), "press-4")
+				wants(t, "the hold", succeeds(t, n, "cluster", "resume", "--confirm"), "reboot")
+				wantRelease(t, r.level, feature.Latest, []*devcluster.Node{n, n}) // a restored cluster has the level of its nodes
 			}
 		})
 	}
 }
 
-// wantRelease is all that TestMakeReleaseData has left with a release of that feature level. current is the cluster's level.
-func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) {
+// releaseData is an unpacked archive of testdata/releases.
+type releaseData struct {
+	level   uint32
+	dir     string
+	binary  string
+	environ []string // sets the clock, and names the bucket
+}
+
+func unpackRelease(t *testing.T, archive string) *releaseData {
+	r := &releaseData{level: releaseLevel(t, archive), dir: t.TempDir(), binary: testbin.WithClock(t)}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-xJf", archive, "-C", r.dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack: %v\n%s", err, out)
+	}
+	r.environ = []string{whenItWasWritten(t, r.dir)}
+	if r.level >= feature.Tiering {
+		server := s3test.Start(t)
+		copyObjects(t, bucket.Dir(filepath.Join(r.dir, "bucket")), bucketOf(t, server))
+		r.environ = append(r.environ, server.Environ()...)
+	}
+	return r
+}
+
+// open configures nodes to run on the data.
+func (r *releaseData) open(o *devcluster.Options) {
+	o.Dir = r.dir
+	o.Shards = 0 // as many as it was made with
+	o.Binary = r.binary
+	o.Environ = r.environ
+}
+
+// awaitReleaseReadings checks the readings of TestMakeReleaseData through all nodes in turn.
+func awaitReleaseReadings(t *testing.T, nodes []*devcluster.Node) {
 	t.Helper()
-	a, b := nodes[0], nodes[1]
 	for d := range releaseDevices {
 		var want []string
 		for i := range releaseReadings {
@@ -104,6 +119,13 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 		}
 		awaitReadings(t, nodes[d%len(nodes)], fmt.Sprintf("press-%d", d), want)
 	}
+}
+
+// wantRelease is all that TestMakeReleaseData has left with a release of that feature level. current is the cluster's level.
+func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) {
+	t.Helper()
+	a, b := nodes[0], nodes[1]
+	awaitReleaseReadings(t, nodes)
 	wants(t, "attributes", succeeds(t, b, "device", "show", "press-0"), "firmware_version  1.2.3", "b12")
 	wants(t, "quarantine", succeeds(t, a, "quarantine", "list"), "press-1")
 	if got := subscribed(t, a, "-t", "site/config", "-C", "1"); got != `{"interval":5}` {
@@ -129,7 +151,7 @@ func wantRelease(t *testing.T, level, current uint32, nodes []*devcluster.Node) 
 		wantFleet(t, b)
 	}
 	if level >= feature.Operations {
-		wants(t, "findings", succeeds(t, a, "anomalies", "--source", "my-model"), "press-5", "worn")
+		wants(t, "findings", succeeds(t, a, "alert", "list", "--source", "my-model"), "press-5", "worn")
 		wants(t, "shards", succeeds(t, b, "shards"), "no devices")
 	}
 	if level >= feature.Detection {

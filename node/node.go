@@ -47,6 +47,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/cleanup"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
+	"github.com/sluice-iot/sluice/internal/control/conversion"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/control/health"
@@ -191,6 +192,7 @@ type node struct {
 	signOn    *sso.Service                   // nil without http.auth.oidc
 	httpGuard atomic.Pointer[httpauth.Guard] // nil until the API is served
 
+	atMinimum     chan struct{} // closed once the cluster has feature.Minimum
 	settingsKnown chan struct{} // closed once the settings are at least as recent as the start of this run
 
 	serving  atomic.Bool // the broker takes publishes
@@ -211,7 +213,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 	n := &node{
 		version: version, started: time.Now(), cfg: cfg, sys: sys, logger: logger.With("node", cfg.Node.ID, "zone", cfg.Node.Zone), registry: prometheus.NewRegistry(),
 		damage: damage, failed: make(chan error, 1), evicted: make(chan struct{}), alarms: health.NewAlarms(cfg.Node.ID), aws: awsiot.New(),
-		settingsKnown: make(chan struct{}),
+		atMinimum: make(chan struct{}), settingsKnown: make(chan struct{}),
 	}
 	if sys.found == nil {
 		n.sys.found = newDamages()
@@ -335,7 +337,7 @@ func (n *node) openData(ctx context.Context) (func() error, error) {
 	if err := n.openLog(); err != nil {
 		return func() error { return errors.Join(n.audit.Close(), n.identity.Close()) }, err
 	}
-	n.stores, err = openStores(n.logger, n.registry, n.cfg, n.identity, &n.sys, n.retentionMin.Get, n.onCorruptSegment, n.storeFailed)
+	n.stores, err = openStores(n.logger, n.registry, n.cfg, n.identity, &n.sys, n.databaseStart(), n.retentionMin.Get, n.onCorruptSegment, n.storeFailed)
 	if err != nil {
 		return func() error { return errors.Join(n.log.Close(), n.audit.Close(), n.identity.Close()) }, err
 	}
@@ -497,6 +499,9 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	if err := n.join(ctx, self); err != nil { // waits for the cluster to exist
 		return nil, err
 	}
+	if err := n.reachMinimum(ctx); err != nil {
+		return nil, err
+	}
 	n.clocks.Start(ctx, n.otherClocks) // before a replica here can lead, or a message is received
 	if n.identity.ClusterID() == "" {
 		if err := n.settleNewNode(ctx); err != nil {
@@ -562,6 +567,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		}
 	})
 	following.Go(func() { n.followLevel(ctx) })
+	following.Go(func() { conversion.Run(ctx, n.logger, n.meta, n.settings) })
 	following.Go(func() { n.headroom.Run(ctx, n.headroomSample) })
 	following.Go(func() { n.settings.Run(ctx) })
 	following.Go(func() { n.access.Run(ctx, n.logger) })

@@ -47,7 +47,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.log.Close()) }()
-	n.stores, err = openStores(logger, n.registry, cfg, n.identity, &system{store: agreement.Alone()}, nil, func(telemetry.ShardID, store.Range, error) {}, n.fail)
+	n.stores, err = openStores(logger, n.registry, cfg, n.identity, &system{store: agreement.Alone()}, nil, nil, func(telemetry.ShardID, store.Range, error) {}, n.fail)
 	if err != nil {
 		return nil, err
 	}

@@ -41,8 +41,8 @@ type stores struct {
 // store otherwise, unless the cluster has agreed on another kind. A database that cannot be
 // reached is no error: intake goes on, the backlog shows. fail gets the error after which nobody
 // knows what the disk holds.
-func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *cluster.Identity, sys *system, shortestRule func() time.Duration,
-	corrupt func(telemetry.ShardID, store.Range, error), fail func(error),
+func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *cluster.Identity, sys *system, start <-chan struct{},
+	shortestRule func() time.Duration, corrupt func(telemetry.ShardID, store.Range, error), fail func(error),
 ) (stores, error) {
 	inForce := limits.NewKeeper(limits.Values{Readings: cfg.Store.Retention, Aggregates: cfg.Store.AggregateRetention, Minutes: cfg.Store.MinuteRetention})
 	choice := sys.store
@@ -63,6 +63,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 			values, known := inForce.Current()
 			return postgres.Limits(values), known
 		}
+		pc.Start = start
 		pc.ShortestRule = shortestRule
 		pc.Upgraded = func() bool { return id.Level() >= feature.Efficiency }
 		pc.BatchesAllowed = func() bool { return id.Level() >= feature.Version11 }

@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -49,9 +48,6 @@ var HoldCopy = &Copy{
 	stepwise:  true,
 	plan: func(m *machine.Machine) planner {
 		return func(state *meta.State) [][]byte {
-			if state.Feature < feature.Version12 {
-				return nil
-			}
 			return requestIf(m.HoldRequest(holdOf(state)))
 		}
 	},
@@ -113,10 +109,10 @@ func detectorRequests(m *machine.Machine, want *detection.Settings) [][]byte {
 	return requests
 }
 
-// DeclarationCopy is the declarations of sensors, with the defaults of mappings and the meanings of earlier releases.
+// DeclarationCopy is the declarations of sensors, with the defaults of mappings.
 var DeclarationCopy = &Copy{
 	Name:      "declarations",
-	Documents: []string{sensor.Kind, meta.Mappings, meaning.Kind},
+	Documents: []string{sensor.Kind, meta.Mappings},
 	Check: &CopyCheck{
 		Level:     feature.Version12,
 		Component: sensor.Component,
@@ -125,9 +121,7 @@ var DeclarationCopy = &Copy{
 	},
 	plan: func(m *machine.Machine) planner {
 		return func(state *meta.State) (requests [][]byte) {
-			if set := storedMeanings(state); set != m.Meanings() {
-				requests = append(requests, machine.MeaningsRequest(set))
-			}
+			requests = requestIf(meaningsRequest(state, m))
 			if texts := declarationsOf(state); !maps.Equal(texts, m.SensorDocuments()) {
 				requests = append(requests, sensor.Request(texts))
 			}
@@ -137,18 +131,7 @@ var DeclarationCopy = &Copy{
 }
 
 func declarationsOf(state *meta.State) map[string]string {
-	if state.Feature < feature.Version11 {
-		return nil
-	}
 	return sensor.WithDefaults(state.Settings[sensor.Kind].Texts, state.Settings[meta.Mappings].Texts)
-}
-
-// storedMeanings returns none below feature.StoredMeanings, where the level of a shard decides.
-func storedMeanings(state *meta.State) meaning.Set {
-	if state.Feature < feature.StoredMeanings {
-		return meaning.Set{}
-	}
-	return state.Meanings()
 }
 
 // RetentionCopy is the retention rules, by which a shard notices that a change of groups shortens a retention.
@@ -172,9 +155,6 @@ var RetentionCopy = &Copy{
 }
 
 func retentionOf(state *meta.State) string {
-	if state.Feature < feature.Version12 {
-		return ""
-	}
 	return state.Settings[keeping.Settings].Texts[keeping.Settings]
 }
 

@@ -24,10 +24,9 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 		return q.admit(ctx, len(ids))
 	}
 	shard := pushdown.Shard{
-		Inventory:      q.machine,
-		Past:           q.machine,
-		Source:         q.machine.ValidReadings(q.rows),
-		AdaptiveStates: q.machine.MeaningsInForce().AdaptiveStateLookback,
+		Inventory: q.machine,
+		Past:      q.machine,
+		Source:    q.machine.ValidReadings(q.rows),
 	}
 	frames, err := q.host.promQL.Evaluate(ctx, shard, q.request, admit)
 	for i := 0; i < len(frames) && err == nil; i++ {

@@ -65,6 +65,10 @@ func (s *Shard) propose(ctx context.Context) {
 
 // submit hands a proposal to Raft.
 func (s *Shard) submit(p proposal) {
+	if err := s.awaitMinimum(&p); err != nil { // Raft has not seen the proposal, so the caller may repeat it
+		p.reply(nil, s.notLeader())
+		return
+	}
 	s.screen(&p)
 	if p.parts != nil {
 		var err error

@@ -18,7 +18,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
@@ -110,6 +109,7 @@ type Shard struct {
 	replayTo     uint64 // what was applied here before the last stop, as far as the log knows
 	noticesEnded uint64 // the term in which the lead loop has told that
 
+	atMinimum bool // the state has feature.Minimum; owned by propose
 	batch     blockBatch
 	merges    *mergeTimer // of the node; nil: blocks are not merged
 	proposals chan proposal
@@ -490,23 +490,6 @@ func (s *Shard) barrier() bool {
 				s.readable.Store(term)
 			}
 			return err == nil // else the leadership is lost or has no quorum: the next tick asks again
-		}
-	}
-}
-
-// useFeatures tells the replicas from where in the log on they may rely on a new feature level.
-func (s *Shard) useFeatures(ctx context.Context) {
-	if s.feature == nil {
-		return
-	}
-	// By way of the last level of the release before: started by mistake, it skips the entry of a level that it does
-	// not know, and would replay the log at level 0.
-	for _, reached := range []uint32{min(s.feature(), feature.Management), s.feature()} {
-		if level := s.machine.FeatureDue(reached); level > 0 {
-			if _, err := s.Call(ctx, machine.FeatureEntry(level)); err != nil {
-				s.logger.Debug("cannot raise feature level", "feature_level", level, "err", err)
-				return
-			}
 		}
 	}
 }

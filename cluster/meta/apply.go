@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/placement"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -207,16 +206,13 @@ func applyFeature(s *State, c SetFeature) (*State, result) {
 	}
 	next := s.clone()
 	next.Feature = c.Level
-	next.inheritMeanings(s.Feature)
-	if s.Feature < feature.Replicas {
-		next.Replicas = s.ReplicasWanted()
-	}
+	next.convertEarlier(s)
 	next.Version++
 	return next, result{}
 }
 
 func applyReplicas(s *State, c SetReplicas) (*State, result) {
-	if s.Feature < feature.Replicas {
+	if s.predatesReplicas() {
 		return s, result{Code: codeFeature}
 	}
 	if c.Replicas < 1 || c.Replicas > ReplicasMax {

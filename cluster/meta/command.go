@@ -28,12 +28,12 @@ const (
 	kindReplace      kind = 10
 	kindStartMove    kind = 11
 	kindEndMove      kind = 12
-	kindStore        kind = 13 // from feature.Replicas on
-	kindReplicas     kind = 14 // from feature.Replicas on
+	kindStore        kind = 13 // from level 1 on
+	kindReplicas     kind = 14 // from level 1 on
 	kindMapping      kind = 15 // of level 3, read as kindDocument
-	kindDocument     kind = 16 // from feature.Settings on
-	kindGuarded      kind = 17 // from feature.Operations on
-	kindBeginResize  kind = 24 // from feature.Operations on, as the next two
+	kindDocument     kind = 16 // from level 4 on
+	kindGuarded      kind = 17 // from level 8 on
+	kindBeginResize  kind = 24 // from level 8 on, as the next two
 	kindStepResize   kind = 25
 	kindCancelResize kind = 26
 	entryVersion          = 1
@@ -49,7 +49,7 @@ type initCluster struct {
 	Table     placement.Table `json:"table"`
 	Feature   uint32          `json:"feature,omitempty"` // what all of these nodes understand
 
-	Settings map[string]Documents `json:"settings,omitempty"` // from feature.Operations on, as the next
+	Settings map[string]Documents `json:"settings,omitempty"` // from level 8 on, as the next
 	Past
 }
 
@@ -134,7 +134,7 @@ type SetStore struct {
 // out two, of which the caller gets one: still unique and increasing.
 type nextEpoch struct {
 	Peer string `json:"peer"`
-	Min  uint64 `json:"min,omitempty"` // lower bound of the epoch; from feature.EpochFloor on
+	Min  uint64 `json:"min,omitempty"` // lower bound of the epoch; from level 9 on
 }
 
 func (initCluster) kind() kind  { return kindInit }

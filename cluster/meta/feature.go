@@ -15,47 +15,6 @@ import (
 // FeatureLevel is the highest that this program understands.
 const FeatureLevel = feature.Latest
 
-// tooEarly reports whether some node may not understand a command yet.
-func (s *State) tooEarly(c Command) bool {
-	switch c.(type) {
-	case BeginResize, StepResize, CancelResize:
-		return s.Initialized() && s.Feature < feature.Operations
-	case SetReplicas, SetStore:
-		return s.Initialized() && s.Feature < feature.Replicas
-	case Guarded:
-		return s.Initialized() && s.Feature < feature.Operations
-	case SetDocument:
-		return s.Initialized() && s.Feature < feature.Settings
-	}
-	return false
-}
-
-// raiseFeature brings a cluster that has no way back to its release up to feature.Unasked, as soon as every registered
-// node understands that. All other levels wait for RaiseLevel.
-func (m *Meta) raiseFeature(ctx context.Context) error {
-	s := m.State()
-	if !s.Initialized() || s.Feature >= feature.Reversible {
-		return nil
-	}
-	peers := peersOf(s)
-	levels := m.Levels(ctx, peers)
-	if slices.ContainsFunc(peers, func(peer string) bool { return levels[peer] < feature.Unasked }) {
-		return nil // they are asked again
-	}
-	entry, err := encodeCommand(SetFeature{Level: feature.Unasked})
-	if err != nil {
-		return err
-	}
-	r, err := m.applyHere(ctx, entry)
-	if err == nil {
-		err = r.err()
-	}
-	if err != nil {
-		return fmt.Errorf("raise the feature level to %d: %w", feature.Unasked, err)
-	}
-	return nil
-}
-
 // Levels asks peers for the highest feature level that their programs understand. One that does not answer is left out.
 func (m *Meta) Levels(ctx context.Context, peers []string) map[string]uint32 {
 	levels := map[string]uint32{}

@@ -14,14 +14,14 @@ func TestTheLevelRisesOnlyWhenAnOperatorFinishesTheUpgrade(t *testing.T) {
 	w := newWire()
 	ns := w.nodes(t, 3)
 	late := ns[2].spec.Peer()
-	w.setLevel(late, feature.Reversible)
+	w.setLevel(late, feature.Minimum)
 	initialised(t, ns, 3)
 	refused := func(want string) {
 		t.Helper()
 		if _, err := ns[1].RaiseLevel(within(t, 30*time.Second)); !errors.Is(err, meta.ErrUnfinished) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
-		if got := ns[1].State().Feature; got != feature.Reversible {
+		if got := ns[1].State().Feature; got != feature.Minimum {
 			t.Fatalf("the level is %d", got)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 // Guarded commits commands, all or none, if no other Guarded has been committed since the state by
 // which they were judged; ErrVersion if one has. The rules of what is safe thus stay outside the log
-// (package guard), and two operators still cannot both pass them. From feature.Operations on.
+// (package guard), and two operators still cannot both pass them.
 type Guarded struct {
 	Expect uint64 // State.Decisions
 	// ID tells a repeat from a rival. Without one, the commands are routine: they yield to

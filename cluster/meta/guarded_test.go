@@ -13,7 +13,7 @@ import (
 )
 
 func TestGuardedCommitsAllOrNothingAndOnlyOneOfTwo(t *testing.T) {
-	s := &State{ClusterID: "C", Shards: 1, TableVersion: 1, Feature: feature.Operations, Table: placement.Table{{Replicas: []telemetry.NodeID{"a"}, Preferred: "a"}},
+	s := &State{ClusterID: "C", Shards: 1, TableVersion: 1, Feature: feature.Minimum, Table: placement.Table{{Replicas: []telemetry.NodeID{"a"}, Preferred: "a"}},
 		Nodes: map[telemetry.NodeID]Node{"a": {ID: "a"}, "b": {ID: "b"}}}
 	drain := func(id telemetry.NodeID) Command { return SetDraining{Node: id, Draining: true} }
 	move := StartMove{Move: Move{From: "a", To: "b"}}

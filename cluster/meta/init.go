@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/placement"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // InitSpec is the cluster to make.
@@ -23,7 +24,7 @@ type InitSpec struct {
 	// Settings are there from the first entry on. All nodes have to be of this version for that; ErrFeature if not.
 	Settings map[string]Documents
 	Past     Past // only with Settings
-	// Defaults are further kinds of Settings. A cluster that begins below the latest feature level goes without them.
+	// Defaults are further kinds of Settings.
 	Defaults map[string]Documents
 }
 
@@ -62,14 +63,17 @@ const statusTimeout = time.Second
 func (m *Meta) Init(ctx context.Context, spec InitSpec) error {
 	m.initLock.Lock()
 	defer m.initLock.Unlock()
-	feature, err := m.checkInit(ctx, spec)
+	level, err := m.checkInit(ctx, spec)
 	if err != nil {
 		return fmt.Errorf("initialise cluster: %w", err)
 	}
-	if spec.Settings != nil && feature < FeatureLevel {
+	if level < feature.Minimum {
+		return fmt.Errorf("initialise cluster: %w", ErrOldRelease)
+	}
+	if spec.Settings != nil && level < FeatureLevel {
 		return fmt.Errorf("initialise cluster: a node is unreachable or runs an earlier version: %w", ErrFeature)
 	}
-	if len(spec.Defaults) > 0 && feature >= FeatureLevel {
+	if len(spec.Defaults) > 0 {
 		settings := maps.Clone(spec.Defaults)
 		maps.Copy(settings, spec.Settings)
 		spec.Settings = settings
@@ -90,7 +94,7 @@ func (m *Meta) Init(ctx context.Context, spec InitSpec) error {
 		Replicas:  spec.Replicas,
 		Nodes:     spec.Nodes,
 		Table:     placement.Seed(nodes, spec.Shards+spec.Past.Merged, spec.Replicas),
-		Feature:   feature,
+		Feature:   level,
 		Settings:  spec.Settings,
 		Past:      spec.Past,
 	})
@@ -128,7 +132,7 @@ func (m *Meta) proposeHere(ctx context.Context, c Command) error {
 }
 
 // checkInit also returns the feature level of the nodes, as far as they answer.
-func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (feature uint32, err error) {
+func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (level uint32, err error) {
 	if err := spec.Validate(); err != nil {
 		return 0, err
 	}
@@ -141,7 +145,7 @@ func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (feature uint32, er
 	if !slices.ContainsFunc(spec.Nodes, func(n Node) bool { return n.Peer() == m.cfg.Peer }) {
 		return 0, fmt.Errorf("%w: this node (%s) is not among the nodes", ErrInvalid, m.cfg.Peer)
 	}
-	feature = FeatureLevel
+	level = FeatureLevel
 	for _, n := range spec.Nodes {
 		if n.Peer() == m.cfg.Peer {
 			continue
@@ -151,10 +155,10 @@ func (m *Meta) checkInit(ctx context.Context, spec InitSpec) (feature uint32, er
 			return 0, fmt.Errorf("%w (node %s belongs to cluster %s)", ErrInitialized, n.ID, s.ClusterID)
 		}
 		if err == nil { // an older one that is late is refused when it registers
-			feature = min(feature, s.Feature)
+			level = min(level, s.Feature)
 		}
 	}
-	return feature, nil
+	return level, nil
 }
 
 // bootstrap gives raft its first configuration. Where an earlier Init died

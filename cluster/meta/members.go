@@ -44,9 +44,6 @@ func (m *Meta) keepMembers(ctx context.Context) {
 		next := tick.Until(m.cfg.ReconcileInterval)
 		if m.IsLeader() {
 			complete, err := m.reconcile(ctx, &w)
-			if complete && err == nil {
-				err = m.raiseFeature(ctx)
-			}
 			if !complete {
 				next = min(next, candidateTick)
 			}

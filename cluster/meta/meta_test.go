@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -578,35 +577,6 @@ func TestClosedGroupSaysSo(t *testing.T) {
 	})
 	if err := m.Close(); err != nil {
 		t.Error(err)
-	}
-}
-
-// TestNewCommandsWaitForTheLastNodeToBeUpgraded: a node that could not read an entry of the
-// log would have another state from then on.
-func TestNewCommandsWaitForTheLastNodeToBeUpgraded(t *testing.T) {
-	w := newWire()
-	ns := w.nodes(t, 3)
-	late := ns[2].spec.Peer()
-	w.setLevel(late, 0)
-	initialised(t, ns, 3)
-	for _, n := range ns {
-		if err := n.Propose(within(t, 5*time.Second), meta.SetReplicas{Replicas: 2}); !errors.Is(err, meta.ErrFeature) {
-			t.Errorf("%s: with a node of the first release: %v", n.spec.ID, err)
-		}
-	}
-	w.setLevel(late, meta.FeatureLevel)
-	eventually(t, "the level is raised everywhere, as far as it rises by itself", func() bool {
-		return !slices.ContainsFunc(ns, func(n *node) bool { return n.State().Feature != feature.Unasked })
-	})
-	if err := ns[1].Propose(within(t, 5*time.Second), meta.SetReplicas{Replicas: 2}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "two replicas are wanted", func() bool { return ns[2].State().ReplicasWanted() == 2 })
-	follower := ns[slices.IndexFunc(ns, func(n *node) bool { return !n.IsLeader() })]
-	w.setLevel(follower.spec.Peer(), 0) // somebody goes back
-	err := follower.Join(within(t, 5*time.Second), follower.spec, func(error) {})
-	if !errors.Is(err, meta.ErrInvalid) || !strings.Contains(err.Error(), "earlier version") {
-		t.Errorf("a node of the first release starts among later ones: %v", err)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
@@ -43,9 +42,6 @@ func (m *Meta) NextEpoch(ctx context.Context) (uint64, error) {
 // and goes back with it when disks are rolled back; the time does not. A wrong clock does no harm: the counter
 // still increases.
 func (m *Meta) NextEpochAt(ctx context.Context, now time.Time) (uint64, error) {
-	if m.State().Feature < feature.EpochFloor {
-		return m.nextEpoch(ctx, 0)
-	}
 	return m.nextEpoch(ctx, uint64(max(now.Unix(), 0)))
 }
 
@@ -59,7 +55,7 @@ func (m *Meta) nextEpoch(ctx context.Context, floor uint64) (uint64, error) {
 
 func (m *Meta) propose(ctx context.Context, c Command) (result, error) {
 	if m.State().tooEarly(c) {
-		return result{}, ErrFeature // a leader of an earlier version would not know why
+		return result{}, ErrFeature
 	}
 	entry, err := encodeCommand(c)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/placement"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -78,11 +77,9 @@ const (
 	ReplicasMax = 7
 )
 
-// ReplicasWanted is how many copies every shard is to have once there are nodes for
-// them. Before feature.Replicas, Init stored the number of nodes where nothing else was
-// asked for and there were fewer than three. That was no decision, and is taken for none.
+// ReplicasWanted is how many copies every shard is to have once there are nodes for them.
 func (s *State) ReplicasWanted() int {
-	if s.Feature < feature.Replicas && s.Replicas < ReplicasDefault && s.Replicas == len(s.Founders) {
+	if s.hasImpliedReplicas() {
 		return ReplicasDefault
 	}
 	return s.Replicas

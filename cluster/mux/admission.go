@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// admissionMark begins the nonce of a node that has Config.Admit. Earlier releases take it for random bytes, and
-// both proofs cover it.
+// admissionMark begins the nonce of a node that has Config.Admit. Both proofs cover it.
 const admissionMark = "SLUICEA1"
 
 // admissionBytesMax bounds a message of the admission exchange, whose length is a u16.
@@ -24,8 +23,6 @@ var ErrNotAdmitted = errors.New("not admitted")
 type Contact struct {
 	Peer   string
 	Dialed bool // by this node
-	// Legacy is set for a peer without Config.Admit. No messages can be exchanged with it.
-	Legacy bool
 
 	m  *Mux
 	nc net.Conn
@@ -92,23 +89,21 @@ func (m *Mux) newNonce() (nonce [nonceBytes]byte) {
 	return nonce
 }
 
-// admit runs Config.Admit around last, the final step of the handshake. A legacy peer is judged before that step,
-// because it uses the connection right after it; all others after it, when both ends are authenticated.
+// admit runs last, the final step of the handshake, and then Config.Admit. It refuses a peer without Config.Admit before that step,
+// after which such a peer would use the connection.
 func (m *Mux) admit(c *Contact, theirs [nonceBytes]byte, last func() error) (process uint64, err error) {
 	if m.cfg.Admit == nil {
 		return 0, last()
 	}
-	c.m, c.Legacy = m, !bytes.HasPrefix(theirs[:], []byte(admissionMark))
-	if !c.Legacy {
-		if err := last(); err != nil {
-			return 0, err
-		}
+	if !bytes.HasPrefix(theirs[:], []byte(admissionMark)) {
+		return 0, fmt.Errorf("%w: %s runs a release before 1.0: stop all nodes before you start this release", ErrNotAdmitted, c.Peer)
 	}
+	if err := last(); err != nil {
+		return 0, err
+	}
+	c.m = m
 	if process, err = m.cfg.Admit(c); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 	}
-	if c.Legacy {
-		err = last()
-	}
-	return process, err
+	return process, nil
 }

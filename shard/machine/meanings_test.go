@@ -44,13 +44,12 @@ func TestUpgradeKeepsTheActionsOfEachRelease(t *testing.T) {
 func TestShardFrom11KeepsItsMeaningsUnlessItHasRun12(t *testing.T) {
 	for _, levels := range [][]uint32{{feature.Version13}, {feature.Version12, feature.Version13}} {
 		r := newRigAt(t, feature.Version11)
-		before := r.MeaningsInForce()
 		for _, level := range levels {
 			r.entry(FeatureEntry(level))
 		}
 		after := restoreMachine(t, r.snapshotBytes()).Meanings()
-		if !before.AdaptiveStateLookback || after.IgnorePlannedValues != (len(levels) == 1) {
-			t.Errorf("through the levels %v: the meanings %+v became %+v", levels, before, after)
+		if after.IgnorePlannedValues != (len(levels) == 1) {
+			t.Errorf("through the levels %v: the meanings are %+v", levels, after)
 		}
 	}
 }

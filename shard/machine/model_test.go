@@ -140,7 +140,7 @@ func (m *model) check(t *rapid.T) {
 }
 
 // storedLevels are the feature levels that releases have written. Add one with each release.
-var storedLevels = []uint32{0, feature.Management, feature.Operations, feature.Edge, feature.Detection, feature.Version11, feature.Version12, FeatureLevel}
+var storedLevels = []uint32{0, feature.Management, feature.Operations, feature.Edge, feature.Detection, feature.Version11, feature.Version12, feature.Version13, FeatureLevel}
 
 // checkAtStoredLevels checks a property at each stored level, and across an upgrade from one to a later one.
 // The property starts at the level from, and raises it to the level to at a random entry.

@@ -50,6 +50,13 @@ func (m *Machine) Rules() rules.Set {
 	return m.rules.Installed()
 }
 
+// WithheldActions is rules.State.WithheldActions.
+func (m *Machine) WithheldActions() map[string]rules.Counters {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rules.WithheldActions()
+}
+
 // FailedActions is rules.State.FailedActions.
 func (m *Machine) FailedActions(after int64) map[string]rules.Counters {
 	m.mu.Lock()

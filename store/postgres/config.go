@@ -23,6 +23,9 @@ type Config struct {
 	// called from any goroutine.
 	Cluster func() string
 
+	// Start delays the first connection of Open until it is closed. nil connects at once.
+	Start <-chan struct{}
+
 	// Admit is asked whenever the DB has connected anew, and every few seconds, with what
 	// Identity says of the database. It may wait. Its error keeps the DB from reading or
 	// writing there, and from making tables, until a later attempt. nil admits every database.

@@ -202,6 +202,13 @@ const (
 
 // keep makes the DB ready whenever it is not.
 func (db *DB) keep() {
+	if db.cfg.Start != nil {
+		select {
+		case <-db.cfg.Start:
+		case <-db.ctx.Done():
+			return
+		}
+	}
 	pause := time.Duration(0)
 	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()

@@ -199,6 +199,10 @@ func (s *State) runActions(at device.At) {
 			s.failed(at, dev, q, errUnconverted)
 			continue
 		}
+		if err := s.reinterpreted(dev, q.rule.Rule); err != nil {
+			s.failed(at, dev, q, err)
+			continue
+		}
 		if a.Command != "" {
 			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev), q), s.id(dev), a.Timeout))
 		}

@@ -21,6 +21,8 @@ func (s *State) install(at device.At, changes map[string]*Rule) {
 		case old == nil:
 			s.rules[name] = &installed{Rule: r}
 			before[s.rules[name]] = nil
+		case r.onlyPredates(old.Rule):
+			old.Rule = r
 		case old.Text != r.Text:
 			before[old], old.Rule = old.Rule, r
 		}

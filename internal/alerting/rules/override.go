@@ -82,7 +82,7 @@ func (s *State) Skipped(dev uint32, e *block.Entry, reading readings.Skipped) bo
 		return false
 	}
 	d, latest := s.of(dev), s.stored(dev, w.name)
-	if reading.Future && s.isPlanned(dev, d, w.name, e) {
+	if reading.Future && s.isPlanned(dev, d, w.seriesName, e) {
 		return false
 	}
 	if reading.Status != telemetry.StatusGood || !reading.IsText && !s.deps.Sensors.Of(dev, w.name).Allows(reading.Number) {

@@ -92,16 +92,6 @@ func (p *plan) clone() *plan {
 	return &plan{values: slices.Clone(p.values), applied: p.applied}
 }
 
-// FollowsPlans reports whether the rule may read a sensor that one of the declarations calls planned.
-func (r *Rule) FollowsPlans(declarations map[string]sensor.Declaration) bool {
-	for _, d := range declarations {
-		if r.Version != 0 && d.Type == sensor.Planned && (r.ReadsSensor(d.Sensor) || slices.ContainsFunc(r.Sensors(), d.Matches)) {
-			return true
-		}
-	}
-	return false
-}
-
 // keepsPlans reports whether the shard needs the readings for the future.
 func (s *State) keepsPlans() bool {
 	return s.deps.Sensors.HasPlanned() && s.reached(feature.Version12) && !s.ignoresPlans()

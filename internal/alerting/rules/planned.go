@@ -20,18 +20,18 @@ const (
 )
 
 // isPlanned reports whether rules ignore a reading from the future.
-func (s *State) isPlanned(dev uint32, d *perDevice, name string, e *block.Entry) bool {
+func (s *State) isPlanned(dev uint32, d *perDevice, series *seriesName, e *block.Entry) bool {
 	if !s.reached(feature.Version11) {
 		return false
 	}
-	if s.deps.Sensors.Of(dev, name).Type == sensor.Planned {
+	if s.deps.Sensors.Of(dev, series.name).Type == sensor.Planned {
 		return true
 	}
 	if !s.prefersCurrent() {
 		return false
 	}
 	recent := e.Received - max(currentFor, currentGaps*s.deps.Anomalies.Gap(dev))
-	i := d.findOverride(name)
+	i := d.findOverride(series.name)
 	counted := i >= 0 && d.overrides[i].isAhead()
 	switch latest := s.latestCurrent(dev, recent); {
 	case latest == math.MinInt64:
@@ -44,6 +44,7 @@ func (s *State) isPlanned(dev uint32, d *perDevice, name string, e *block.Entry)
 		d.lead = paceOf(e)
 	}
 	d.planned = true
+	s.reportIgnored(dev, series, e.Received)
 	return true
 }
 

@@ -48,6 +48,9 @@ type Spec struct {
 	NoData time.Duration `json:"no_data_ns,omitempty"`
 
 	Origin string `json:"origin,omitempty"` // see package origin; from feature.Version11
+
+	// Predates lists the ways in which the rule is evaluated differently than when it was saved; from feature.Version14.
+	Predates []Reinterpretation `json:"predates,omitempty"`
 }
 
 // Rule is a valid, compiled Spec. It is immutable.

@@ -39,8 +39,10 @@ func Request(texts map[string]string) []byte {
 		var spec Spec
 		switch {
 		case json.Unmarshal([]byte(text), &spec) != nil:
+		case len(spec.Predates) > 0:
+			level = feature.Version14
 		case spec.NoData != 0:
-			level = feature.Version12
+			level = max(level, feature.Version12)
 		case spec.Origin != "":
 			level = max(level, feature.Version11)
 		case spec.Version != 0 || spec.Condition == "":

@@ -306,6 +306,11 @@ var catalog = []kind{
 		remedy:  "Run sluice trace for the device, and correct its payload or mapping.",
 	},
 	{
+		code: RuleActionWithheld, severity: Critical, subject: "rule/NAME", page: "guides/upgrade.md#rules-that-withhold-actions",
+		meaning: "A rule from an earlier release withholds an action, because it would act differently than when it was saved.",
+		remedy:  "Check the device, review the rule, and save it again with `sluice rule set`.",
+	},
+	{
 		code: RuleActionFailed, severity: Warning, subject: "rule/NAME", page: "guides/rules.md#actions",
 		meaning: "An action of a rule has failed or was skipped within the last hour.",
 		remedy:  "Actions are not retried: check the device, and send the command yourself if it is still needed.",

@@ -70,6 +70,7 @@ const (
 	ModelStale                 Code = "model_stale"
 	ValuesLost                 Code = "values_lost"
 	MergedSeries               Code = "merged_series"
+	RuleActionWithheld         Code = "rule_action_withheld"
 	RuleActionFailed           Code = "rule_action_failed"
 	PeersFailing               Code = "peers_failing"
 	GatewayOffline             Code = "gateway_offline"

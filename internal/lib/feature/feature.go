@@ -71,40 +71,19 @@ const (
 	// Version13 is the only level that version 1.3 adds.
 	Version13 = 22
 
+	// Version14 is the only level that version 1.4 adds.
+	Version14 = 23
+
 	// Minimum is the lowest level at which a cluster serves. A lower cluster is raised when it is opened.
 	Minimum = Version13
 
 	// Latest is the highest that this program knows.
-	Latest = Version13
-)
-
-// A cluster below Reversible rises to Unasked by itself. Its release cannot read the snapshots that this one writes
-// at any level, so waiting would keep no way back open; and what it could do, such as changing the settings of
-// detectors, needs a higher level now.
-const (
-	Reversible = Credentials
-	Unasked    = Management
+	Latest = Version14
 )
 
 // brings tells operators what they gain by a level.
 var brings = map[uint32]string{
-	Packed:     "compact detector state",
-	Management: "shadows, commands, jobs, firmware and groups",
-	Operations: "splitting and merging shards, pausing moves, device search, external findings",
-	Lineage:    "detection of rolled-back disks and diverged databases, encrypted snapshots, access keys for AWS clients",
-	Scale:      "less CPU time and network traffic per message, faster restarts",
-	Marks:      "history of text states, quality marks, devices without a clock, imports without notifications, deleting time ranges",
-	Analytics:  "alert rules, notifications, retention rules, hourly rollups, the feed and its connectors",
-	Prediction: "alerts for lasting and slow faults, forecast rules, trained models",
-	Edge:       "edge agents",
-	Safeguards: "online migration to a database, safer restores, memory bounds",
-	Alerting:   "rules with arithmetic and schedules, an alert for every device, grouped notifications",
-	Efficiency: "less CPU time and memory in large fleets",
-	Tiering:    "history in object storage",
-	Detection:  "better anomaly detection, comparisons with peers, CoAP",
-	Version11:  "sensor declarations, owners of settings, closed clusters, limited tokens, batched database writes, stricter conditions for the actions of rules",
-	Version12:  "more exact deduplication of messages without a timestamp, a quarantine that one device cannot displace",
-	Version13:  "fencing of replaced MQTT connections, one anomaly for each fault, learning of steady faults, wide SQL views and fast latest values",
+	Version14: "rules and null values that mean the same in every cluster",
 }
 
 // Between lists what a cluster gains on its way from one level to another.

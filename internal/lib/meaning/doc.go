@@ -1,6 +1,6 @@
-// Package meaning records where a cluster interprets its input as an earlier release did.
+// Package meaning records where the log of an upgraded cluster was applied as version 1.0 or 1.1 would have applied it.
 //
-// A feature level changes formats, not meaning. When a release reinterprets an input, it adds a field to [Set] and to
-// [Inherited]. The meta group and each shard store the inherited meanings in the log entry that raises their level, so no
-// message is handled in between. Operators change them through the setting of kind compatibility.
+// Versions 1.2 and 1.3 kept such meanings in a setting of kind compatibility, and in a copy in each shard. Replay needs them,
+// and so do the shards of a cluster that can still be rolled back to 1.3. Nothing else may depend on them. Package
+// internal/control/conversion removes them when that upgrade is finished.
 package meaning

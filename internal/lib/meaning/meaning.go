@@ -10,17 +10,13 @@ import (
 // Kind is the kind and the name of the document in the meta group.
 const Kind = "compatibility"
 
-// BytesMax leaves room for the fields of later releases.
-const BytesMax = 4 << 10
-
-// Set has the earlier meanings that a cluster keeps. The zero value keeps none.
+// Set has the earlier meanings of a cluster. The zero value has none. Its JSON form is part of the digest of a shard, so no
+// field may be removed.
 type Set struct {
 	// IgnoreNull makes null no reading, for sensors without a setting of kind sensor.
-	IgnoreNull bool `json:"ignore_null,omitempty"`
-	// ExactSensorNames keeps a name from selecting tagged series in exports and ungrouped aggregates.
-	ExactSensorNames bool `json:"exact_sensor_names,omitempty"`
-	// LiteralReferences keeps ${env:NAME} in the texts of applied settings, except for the variables of exports.
-	LiteralReferences bool `json:"literal_references,omitempty"`
+	IgnoreNull        bool `json:"ignore_null,omitempty"`
+	ExactSensorNames  bool `json:"exact_sensor_names,omitempty"` // unused
+	LiteralReferences bool `json:"literal_references,omitempty"` // unused
 	// ActOnEveryAlert lets rules of version 0 act on tagged series, wrong clocks and readings beyond a limit.
 	ActOnEveryAlert bool `json:"act_on_every_alert,omitempty"`
 	// EvaluateFutureReadings lets rules read values from the future while a device also sends current ones.
@@ -28,20 +24,14 @@ type Set struct {
 
 	// The remaining fields are the meanings of version 1.1. They can be stored from feature.Version13.
 
-	// NarrowGroupAccess refuses dashboards, rules, silences, traces and the quarantine to callers that are limited to groups, unless they manage one.
-	NarrowGroupAccess bool `json:"narrow_group_access,omitempty"`
-	// ExactNamesInReadings keeps a name from standing for tagged series in latest values, a device's readings and forecasts.
-	ExactNamesInReadings bool `json:"exact_names_in_readings,omitempty"`
-	// SkipMissingValues makes imports and the Python client omit missing values of tables, instead of sending null.
-	SkipMissingValues bool `json:"skip_missing_values,omitempty"`
-	// AdaptiveStateLookback gives a declared state without an interval the look-back of an undeclared series in PromQL.
-	AdaptiveStateLookback bool `json:"adaptive_state_lookback,omitempty"`
+	NarrowGroupAccess     bool `json:"narrow_group_access,omitempty"`     // unused
+	ExactNamesInReadings  bool `json:"exact_names_in_readings,omitempty"` // unused
+	SkipMissingValues     bool `json:"skip_missing_values,omitempty"`     // unused
+	AdaptiveStateLookback bool `json:"adaptive_state_lookback,omitempty"` // unused
 	// IgnorePlannedValues keeps rules from evaluating a planned value when its time comes.
 	IgnorePlannedValues bool `json:"ignore_planned_values,omitempty"`
-	// FewerConfirmations makes warnings of the effects for which version 1.1 required no confirmation.
-	FewerConfirmations bool `json:"fewer_confirmations,omitempty"`
-	// RestoreWithoutHold makes the restore of the cluster's backups begin a hold only on request.
-	RestoreWithoutHold bool `json:"restore_without_hold,omitempty"`
+	FewerConfirmations  bool `json:"fewer_confirmations,omitempty"`  // unused
+	RestoreWithoutHold  bool `json:"restore_without_hold,omitempty"` // unused
 }
 
 // Inherited returns the meanings that a cluster keeps when its level rises. Log replay depends on the result, so it must never
@@ -66,15 +56,6 @@ func Inherited(from, to uint32) Set {
 		RestoreWithoutHold:    true,
 	}
 	return all.knownAt(to)
-}
-
-// InForce returns the meanings of a cluster or shard at a level. Below feature.StoredMeanings the level implies them, so that
-// they apply from the first restart of an upgrade.
-func InForce(level uint32, stored Set) Set {
-	if level < feature.StoredMeanings {
-		return Inherited(level, feature.Latest)
-	}
-	return stored.knownAt(level)
 }
 
 // Level returns the lowest feature level that can store the set.
@@ -117,10 +98,4 @@ func Parse(text string) (s Set, err error) {
 		return Set{}, fmt.Errorf("decode compatibility setting: %w", err)
 	}
 	return s, nil
-}
-
-// Check validates the document, for package cluster/settings.
-func Check(texts map[string]string, name string) error {
-	_, err := Parse(texts[name])
-	return err
 }

@@ -1,10 +1,6 @@
 package meaning
 
-import (
-	"testing"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-)
+import "testing"
 
 func TestInheritedNeverChangesForReleasedLevels(t *testing.T) {
 	const before10 = `"ignore_null":true,"exact_sensor_names":true,"literal_references":true`
@@ -20,20 +16,10 @@ func TestInheritedNeverChangesForReleasedLevels(t *testing.T) {
 		{19, 22}: "{" + of10 + "," + of11 + "}",
 		{20, 22}: "{" + of11 + "}",
 		{21, 22}: "",
+		{22, 23}: "",
 	} {
 		if got := Inherited(levels[0], levels[1]).Text(); got != want {
 			t.Errorf("from level %d to %d: got %s, want %s", levels[0], levels[1], got, want)
 		}
-	}
-}
-
-func TestMeaningsOf11WaitForNodesThatKnowThem(t *testing.T) {
-	stored := Set{IgnoreNull: true, IgnorePlannedValues: true}
-	known := InForce(feature.Version12, stored)
-	if known != (Set{IgnoreNull: true}) || known.Level() != feature.Version12 {
-		t.Errorf("at level 21: got %+v, which needs level %d", known, known.Level())
-	}
-	if got := InForce(feature.Version13, stored); got != stored || got.Level() != feature.Version13 {
-		t.Errorf("at level 22: got %+v, which needs level %d", got, got.Level())
 	}
 }

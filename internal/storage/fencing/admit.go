@@ -16,7 +16,6 @@ const rivalTimeout = 15 * time.Second
 type Contact struct {
 	Peer        string
 	Dialed      bool // by this node
-	Legacy      bool // the peer cannot exchange messages
 	Send        func([]byte) error
 	Receive     func() ([]byte, error)
 	Established []Connection // with the same peer id
@@ -70,9 +69,6 @@ var (
 // Admit runs the exchange on a connection: dialer, acceptor, dialer. It returns the id of the peer's process if the connection may
 // be used, and may wait for a write to the log.
 func (f *Fence) Admit(c *Contact) (process uint64, err error) {
-	if c.Legacy {
-		return 0, f.admitLegacy(c)
-	}
 	defer f.save(false)
 	var in, out *message
 	for turn := range 3 {
@@ -108,23 +104,6 @@ func receive(c *Contact) (*message, error) {
 	}
 	m := &message{}
 	return m, json.Unmarshal(b, m)
-}
-
-func (f *Fence) admitLegacy(c *Contact) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.answers != nil {
-		f.answers[c.Peer] = &message{State: active}
-	}
-	if f.state != active {
-		return errInactive
-	}
-	for _, e := range c.Established {
-		if e.Process != 0 && !e.Quiet {
-			return errRival
-		}
-	}
-	return nil
 }
 
 // reply evaluates the peer's latest message, nil before its first, and returns the next one of this node.
@@ -163,7 +142,7 @@ func (f *Fence) rivalOf(c *Contact, in *message, now time.Time) (r *rival) {
 	addr := f.addrs[c.Peer]
 	for _, e := range c.Established {
 		// A machine that has lost power leaves its connections open. Its successor at the same address need not wait for their end.
-		if e.Process == in.Mark.ID || e.Quiet && (addr == in.Addr || e.Process == 0) {
+		if e.Process == in.Mark.ID || e.Quiet && addr == in.Addr {
 			continue
 		}
 		if r == nil {

@@ -50,7 +50,7 @@ func (s Shard) holdOf(d *sensor.Declaration) int64 {
 		return 0
 	case d.Interval != "":
 		return max(1, Millis(interpret.HeldUntil(d, 0)))
-	case d.Type == sensor.Discrete && !s.AdaptiveStates:
+	case d.Type == sensor.Discrete:
 		return LookbackMax
 	}
 	return 0

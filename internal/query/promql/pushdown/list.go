@@ -94,8 +94,6 @@ type Shard struct {
 	scan.Source
 	// Past may be nil.
 	Past Past
-	// AdaptiveStates is meaning.Set.AdaptiveStateLookback.
-	AdaptiveStates bool
 }
 
 // next is ScanDevices for all devices, or for some IDs. The cursor is then a position in ids.

@@ -6,13 +6,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-func TestFinishingAnUpgradeKeepsTheMeanings(t *testing.T) {
+func TestRaiseRecordsTheMeaningsOfTheEarlierLevel(t *testing.T) {
 	for _, level := range []uint32{feature.Edge, feature.Detection, feature.Version11} {
 		before := &State{Feature: level, Settings: map[string]Documents{}}
 		after, _ := applyFeature(before, SetFeature{Level: feature.Latest})
 		got := after.Meanings()
-		if got != before.Meanings() || got.IgnoreNull != (level < feature.Version11) || got.ActOnEveryAlert != (level == feature.Detection) {
-			t.Errorf("from level %d: the meanings %+v became %+v", level, before.Meanings(), got)
+		if !got.IgnorePlannedValues || got.IgnoreNull != (level < feature.Version11) || got.ActOnEveryAlert != (level == feature.Detection) {
+			t.Errorf("from level %d: the meanings are %+v", level, got)
 		}
 		if len(before.Settings) > 0 {
 			t.Errorf("from level %d: the earlier state was modified", level)

@@ -23,13 +23,6 @@ func (m *Machine) Meanings() meaning.Set {
 	return m.meanings
 }
 
-// MeaningsInForce is like Meanings, but includes those that the level of an unfinished upgrade implies. It is for queries.
-func (m *Machine) MeaningsInForce() meaning.Set {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return meaning.InForce(m.level, m.meanings)
-}
-
 // inheritMeanings precedes a rise of the level. New shards can pass through the levels up to feature.Operations, so those imply nothing.
 func (s *state) inheritMeanings(next uint32) {
 	if s.level > feature.Operations && s.level < feature.StoredMeanings {
