@@ -63,7 +63,13 @@ func (s *Server) clientRoutes() {
 		OperationID: "client", Method: http.MethodGet, Path: "/api/v1/clients/{id}", Summary: "Get an MQTT client with its subscriptions and will",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.MQTTClient, error) {
-		return s.backend.Clients.Client(ctx, p.path("id"))
+		client, err := s.backend.Clients.Client(ctx, p.path("id"))
+		if will := client.Will; will != nil && !s.granted(infoOf(ctx).request, auth.PermitWatch) {
+			will.Payload = ""
+			will.Encoding = ""
+			will.PayloadHidden = true
+		}
+		return client, err
 	})
 	disconnect := func(end bool) func(context.Context, *params) (v1.Disconnected, error) {
 		return func(ctx context.Context, p *params) (v1.Disconnected, error) {

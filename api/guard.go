@@ -43,10 +43,25 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 	refusal := s.roleRefusal(r)
 	action := scopedRoutes[infoOf(r.Context()).route].action
 	if refusal != nil && refusal.Status == http.StatusForbidden && action.NeedsGrant() {
-		text := fmt.Sprintf("only admins may %[1]s, unless they grant it: ask for a token from sluice token create NAME --role %[2]s --allow read,%[1]s", action, action.Role())
-		return &httpauth.Refusal{Status: refusal.Status, Text: text}
+		return grantRefusal(action)
 	}
 	return refusal
+}
+
+func grantRefusal(action auth.Permission) *httpauth.Refusal {
+	text := fmt.Sprintf("only admins may %[1]s, unless they grant it: ask for a token from sluice token create NAME --role %[2]s --allow read,%[1]s", action, action.Role())
+	return &httpauth.Refusal{Status: http.StatusForbidden, Text: text}
+}
+
+// granted reports whether the sender of a request has an action that needs a grant. It may wait, as Guard.Allow does.
+func (s *Server) granted(r *http.Request, action auth.Permission) bool {
+	if s.backend.Guard == nil {
+		return true
+	}
+	if scope := s.backend.Guard.Scope(r); scope != nil {
+		return scope.Grants(action)
+	}
+	return s.backend.Guard.Allow(r, auth.Admin) == nil
 }
 
 func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
@@ -56,6 +71,9 @@ func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
 	need := s.roles[infoOf(r.Context()).route]
 	if need == auth.Operator && namesManagedConsumer(r) {
 		need = auth.Admin
+	}
+	if listsTopicsOnly(r) {
+		need = auth.Viewer
 	}
 	if s.backend.Guard.Scope(r) != nil {
 		return s.scopeRefusal(r, need)

@@ -25,6 +25,7 @@ type info struct {
 	fromDevice bool                     // a device has logged in on a route of AWS
 	groups     *groupScope              // nil: the request may access all devices
 	recheck    func() *httpauth.Refusal // see Recheck
+	request    *http.Request            // for Server.granted
 }
 
 type infoKey struct{}
@@ -52,6 +53,7 @@ func (s *Server) observe(next http.Handler) http.Handler {
 		res := &response{ResponseWriter: w, rc: rc, timeout: s.cfg.ProgressTimeout}
 		in := &info{route: noRoute, res: res}
 		r = r.WithContext(context.WithValue(r.Context(), infoKey{}, in))
+		in.request = r
 		httpingest.RequireProgress(r, rc, s.cfg.ProgressTimeout)
 		defer func() {
 			cause := recover()

@@ -31,7 +31,7 @@ type prometheusAPI struct {
 type prometheusHandler func(context.Context, http.ResponseWriter, *prometheusParams) error
 
 func (s *Server) prometheusRoutes(mux *http.ServeMux) {
-	a := &prometheusAPI{s: s, engine: engine.New(s.logger, engine.DefaultLimits, s.backend.PromQL)}
+	a := &prometheusAPI{s: s, engine: s.promQL}
 	text := func(name, doc string) *huma.Param { return queryParam(name, doc, stringSchema()) }
 	query, limit := required(text("query", "PromQL expression")), text("limit", "maximum number of results; 0 is all")
 	timeout := text("timeout", "default: 30s; an evaluation can ask for up to 2m")

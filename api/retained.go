@@ -11,6 +11,12 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
+// The routes that return the payloads of retained messages.
+const (
+	retainedPath        = "/api/v1/retained"
+	retainedMessagePath = "/retainedMessage/{topic}"
+)
+
 // excerptBytes is how much of each payload a list has.
 const excerptBytes = 256
 
@@ -36,8 +42,9 @@ func (s *Server) retainedRoutes() {
 	if s.backend.Retained == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "retained", Method: http.MethodGet, Path: "/api/v1/retained", Summary: "List retained messages by topic",
+	register(s, auth.Admin, huma.Operation{
+		OperationID: "retained", Method: http.MethodGet, Path: retainedPath, Summary: "List retained messages by topic",
+		Description: "With payload=false, or a token with the action watch, this needs only the viewer role.",
 		Parameters: append([]*huma.Param{
 			queryParam("filter", "MQTT topic filter; default: #. A topic without wildcards returns the full payload", stringSchema()),
 			queryParam("payload", "false omits payloads", &huma.Schema{Type: huma.TypeBoolean}),
@@ -57,7 +64,7 @@ func (s *Server) retainedRoutes() {
 		return list, err
 	})
 	register(s, auth.Operator, huma.Operation{
-		OperationID: "clear-retained", Method: http.MethodDelete, Path: "/api/v1/retained", Summary: "Delete retained messages; subscribers receive an empty message for each, as MQTT specifies",
+		OperationID: "clear-retained", Method: http.MethodDelete, Path: retainedPath, Summary: "Delete retained messages; subscribers receive an empty message for each, as MQTT specifies",
 		Parameters: append([]*huma.Param{
 			queryParam("filter", "MQTT topic filter; required", stringSchema()),
 		}, pageParams(v1.RetainedLimitMax)...), DefaultStatus: http.StatusOK,
@@ -99,4 +106,9 @@ func (s *Server) retainedQuery(p *params) (limit int, q RetainedQuery) {
 		q.After = string(after)
 	}
 	return p.limit(v1.RetainedLimitMax), q
+}
+
+// listsTopicsOnly reports whether a request asks for retained messages without their payloads, as a viewer may.
+func listsTopicsOnly(r *http.Request) bool {
+	return infoOf(r.Context()).route == http.MethodGet+" "+retainedPath && slices.Equal(r.URL.Query()["payload"], []string{"false"})
 }

@@ -26,7 +26,7 @@ func (s *Server) scopeRefusal(r *http.Request, need auth.Role) *httpauth.Refusal
 		return refusal
 	}
 	reads := need == auth.Viewer || need == auth.Anybody && r.Method == http.MethodGet && route.action != ""
-	permitted := route.public || scope.Permits(route.action) || reads && scope.Permits(auth.PermitRead)
+	permitted := route.public || scope.Permits(route.action) || scope.Grants(route.also) || reads && scope.Permits(auth.PermitRead)
 	switch {
 	case !permitted:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the actions %v", scope.Allow)}
@@ -75,10 +75,11 @@ type groupScope struct {
 	server    *Server
 	names     []string
 	user      string
-	act       audit.Act          // the request, for records of refusals
-	requested *url.URL           // before a filter was added
-	members   map[string]bool    // of the devices that were looked up
-	others    map[string]bool    // those of them that exist outside the groups
+	act       audit.Act       // the request, for records of refusals
+	requested *url.URL        // before a filter was added
+	members   map[string]bool // of the devices that were looked up
+	others    map[string]bool // those of them that exist outside the groups
+	lookups   lookups
 	scanner   *telemetry.Scanner // nil before the first publish
 }
 

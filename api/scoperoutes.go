@@ -21,6 +21,8 @@ type scopedRoute struct {
 	public  bool
 	// managed requires auth.Scope.Manage of callers with groups, and limits them to those groups.
 	managed bool
+	// also is a second action that admits a token.
+	also auth.Permission
 }
 
 // permitManage is the action of the routes that only auth.Scope.Manage opens. No token can list it.
@@ -63,7 +65,7 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add(auth.PermitRead, withoutDevices, "GET", prometheusPath+"metadata", prometheusPath+"rules", prometheusPath+"status/buildinfo")
 
 	add(auth.PermitIngest, inBackend, "POST", base+"/telemetry", base+"/telemetry/publishes", base+"/write", "/write", "/api/v2/write", "/api/v3/write_lp")
-	add(auth.PermitIngest, byTopic, "POST", "/topics/{topic}")
+	routes["POST /topics/{topic}"] = scopedRoute{action: auth.PermitIngest, also: auth.PermitPublish, confine: byTopic}
 	add(auth.PermitIngest, withoutDevices, "GET POST", "/query")
 	add(auth.PermitIngest, nil, "POST", base+"/anomalies")
 
@@ -100,7 +102,7 @@ var scopedRoutes = func() map[string]scopedRoute {
 	manage(permitManage, byPath, "DELETE", device+"/credentials/{credential}")
 	manage(permitManage, byPath, "POST", device+"/enable", device+"/disable")
 
-	add(auth.PermitWatch, nil, "GET", messagesPath)
+	add(auth.PermitWatch, nil, "GET", messagesPath, retainedPath, retainedMessagePath)
 	add(auth.PermitPublish, nil, "POST", messagesPath)
 
 	add(auth.PermitMetrics, nil, "GET", "/metrics", base+"/status", base+"/ledger")
@@ -178,12 +180,10 @@ func byWhere(g *groupScope, r *http.Request) error {
 	return nil
 }
 
-var filterEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
-
 func (g *groupScope) where() string {
 	quoted := make([]string, len(g.names))
 	for i, name := range g.names {
-		quoted[i] = `"` + filterEscaper.Replace(name) + `"`
+		quoted[i] = filter.Quote(name)
 	}
 	return "group in (" + strings.Join(quoted, ", ") + ")"
 }

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"errors"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -41,70 +41,6 @@ func (g *groupScope) namesOutsider(ctx context.Context, value any) (bool, error)
 	return slices.ContainsFunc(words, func(word string) bool { return g.others[word] }), nil
 }
 
-// scopedDashboards omits the panels about devices outside the caller's groups. The queries of the others are confined like any query.
-type scopedDashboards struct{ dashboardStore }
-
-// dashboardStore avoids a field with the name of a method.
-type dashboardStore = Dashboards
-
-func (s scopedDashboards) Dashboards(ctx context.Context) (visible []v1.Dashboard, _ error) {
-	all, err := s.dashboardStore.Dashboards(ctx)
-	g := groupsOf(ctx)
-	if g == nil || err != nil {
-		return all, err
-	}
-	for _, board := range all {
-		shown, err := g.confineDashboard(ctx, &board)
-		if err != nil {
-			return nil, err
-		}
-		if shown {
-			visible = append(visible, board)
-		}
-	}
-	return visible, nil
-}
-
-func (s scopedDashboards) Dashboard(ctx context.Context, name string) (v1.Dashboard, error) {
-	board, err := s.dashboardStore.Dashboard(ctx, name)
-	g := groupsOf(ctx)
-	if g == nil {
-		return board, err
-	}
-	shown := false
-	if err == nil {
-		shown, err = g.confineDashboard(ctx, &board)
-	}
-	if !shown && (err == nil || errors.Is(err, v1.ErrNotFound)) {
-		return v1.Dashboard{}, newProblem(http.StatusNotFound, "dashboard %.140q does not exist, or shows no device of the groups %s", name, strings.Join(g.names, ", "))
-	}
-	return board, err
-}
-
-// confineDashboard reports whether any panel remains.
-func (g *groupScope) confineDashboard(ctx context.Context, board *v1.Dashboard) (bool, error) {
-	if names, err := g.namesOutsider(ctx, board.Name); names || err != nil {
-		return false, err
-	}
-	var kept []v1.Panel
-	for _, panel := range board.Panels {
-		if _, err := g.outsider(ctx, panel.Devices); err != nil {
-			return false, err
-		}
-		listed := len(panel.Devices)
-		panel.Devices = slices.DeleteFunc(slices.Clone(panel.Devices), func(id string) bool { return !g.members[id] })
-		names, err := g.namesOutsider(ctx, panel)
-		if err != nil {
-			return false, err
-		}
-		if !names && (listed == 0 || len(panel.Devices) > 0) {
-			kept = append(kept, panel)
-		}
-	}
-	board.Panels = kept
-	return len(kept) > 0, nil
-}
-
 // scopedSilences confines the silences of a caller with groups to those groups.
 type scopedSilences struct{ Notifications }
 
@@ -137,18 +73,34 @@ func (s scopedSilences) Silences(ctx context.Context) (visible []v1.Silence, _ e
 	return visible, nil
 }
 
-// narrow keeps the groups and devices of a matcher that are the caller's, and the patterns of devices. It reports whether any remain.
+// narrow keeps those patterns of a matcher that concern the caller's devices. It reports whether each list has one left.
 func (g *groupScope) narrow(ctx context.Context, m *v1.AlertMatcher) (bool, error) {
 	if _, err := g.outsider(ctx, m.Devices); err != nil {
 		return false, err
 	}
+	lookup := g.lookup(ctx)
+	applies := true
+	keep := func(patterns []string, concerns func(string) bool) []string {
+		kept := slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return !concerns(pattern) })
+		applies = applies && (len(patterns) == 0 || len(kept) > 0)
+		return kept
+	}
+	m.Devices = keep(m.Devices, func(id string) bool {
+		return g.members[id] || strings.Contains(id, "*") && lookup.selects("id like "+filter.Quote(id))
+	})
+	m.Sensors = keep(m.Sensors, func(name string) bool { return !lookup.isOtherSensor(name) })
+	m.Rules = keep(m.Rules, func(name string) bool { return !lookup.isOtherRule(name) })
+	m.Attributes = maps.Clone(m.Attributes)
+	for key, patterns := range m.Attributes {
+		m.Attributes[key] = keep(patterns, func(pattern string) bool {
+			return lookup.selects("attributes." + filter.Quote(key) + " like " + filter.Quote(pattern))
+		})
+	}
 	patterns := m.Groups
-	devices := len(m.Devices)
-	m.Devices = slices.DeleteFunc(slices.Clone(m.Devices), func(id string) bool { return !g.members[id] && !strings.Contains(id, "*") })
 	m.Groups = slices.DeleteFunc(slices.Clone(g.names), func(name string) bool {
 		return !slices.ContainsFunc(patterns, func(pattern string) bool { return filter.Like(pattern, name) })
 	})
-	return (devices == 0 || len(m.Devices) > 0) && (len(patterns) == 0 || len(m.Groups) > 0), nil
+	return applies && (len(patterns) == 0 || len(m.Groups) > 0), lookup.err()
 }
 
 // CreateSilence adds the groups to the matcher, so that a silence does not follow a device to another team.

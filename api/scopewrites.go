@@ -120,9 +120,8 @@ func (g *groupScope) dropOutsiders(p *telemetry.Publish) (dropped int) {
 	return len(all) - len(kept)
 }
 
-// restrictTopicMessage lets a limited credential send only telemetry, because other topics can carry commands.
-func restrictTopicMessage(ctx context.Context, m *TopicMessage) {
-	m.MayPublish = func() bool { return false }
+// confineTopicMessage refuses the telemetry of devices outside the groups of the sender.
+func confineTopicMessage(ctx context.Context, m *TopicMessage) {
 	g := groupsOf(ctx)
 	if g == nil {
 		return

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
+	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 	"github.com/sluice-iot/sluice/internal/query/querymem"
 )
 
@@ -32,6 +33,7 @@ type Server struct {
 	metrics *metrics
 	handler http.Handler
 	ingest  *httpingest.Server
+	promQL  *engine.Engine
 	pages   Pages // nil: there are none
 	huma    huma.API
 	openapi []byte
@@ -68,6 +70,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 	s.exports = semaphore.NewWeighted(exportsMax)
 	s.streams = semaphore.NewWeighted(int64(s.cfg.StreamsMax))
 	s.ingest = s.newIngest()
+	s.promQL = engine.New(logger, engine.DefaultLimits, backend.PromQL)
 
 	mux := http.NewServeMux()
 	if err := s.routes(mux); err != nil {

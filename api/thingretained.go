@@ -43,8 +43,8 @@ func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
 	if s.backend.Retained == nil {
 		return
 	}
-	add := func(op huma.Operation, handle func(context.Context, *params) (any, error)) {
-		s.plain(mux, auth.Viewer, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+	add := func(role auth.Role, op huma.Operation, handle func(context.Context, *params) (any, error)) {
+		s.plain(mux, role, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 			out, err := handle(r.Context(), p)
 			if err != nil {
 				s.failThing(w, r, err)
@@ -55,14 +55,14 @@ func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
 			return nil
 		})
 	}
-	add(huma.Operation{
+	add(auth.Viewer, huma.Operation{
 		OperationID: "list-retained-messages", Method: http.MethodGet, Path: "/retainedMessage", Summary: "List retained messages (AWS IoT Core ListRetainedMessages)",
 		Parameters: []*huma.Param{queryParam("nextToken", "token from the previous page", stringSchema()),
 			queryParam("maxResults", "1 to 200", &huma.Schema{Type: huma.TypeInteger, Default: retainedPageMax})},
 		Responses: map[string]*huma.Response{"200": jsonResponse[retainedTopics](s, "One page of results")},
 	}, s.listRetainedTopics)
-	add(huma.Operation{
-		OperationID: "get-retained-message", Method: http.MethodGet, Path: "/retainedMessage/{topic}", Summary: "Get a retained message (AWS IoT Core GetRetainedMessage)",
+	add(auth.Admin, huma.Operation{
+		OperationID: "get-retained-message", Method: http.MethodGet, Path: retainedMessagePath, Summary: "Get a retained message (AWS IoT Core GetRetainedMessage)",
 		Parameters: []*huma.Param{pathParam("topic", "the topic, with %2F for each slash")},
 		Responses:  map[string]*huma.Response{"200": jsonResponse[retainedPayload](s, "The message")},
 	}, s.getRetainedPayload)

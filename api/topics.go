@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -67,7 +69,7 @@ func (s *Server) topicRoutes(mux *http.ServeMux) {
 	op := huma.Operation{
 		OperationID: "publish-topic", Method: http.MethodPost, Path: "/topics/{topic}", Summary: "Publish on an MQTT topic",
 		Description: "Compatible with AWS IoT Core Publish. A device authenticates with a client certificate, or with a token or password in Authorization, and has the same permissions as over MQTT. " +
-			"The operator role may publish on any topic; the telemetry role may publish only telemetry.",
+			"Admins, and operators whose token lists the action publish, may publish on any topic. Other operators and the telemetry role may publish only telemetry.",
 		Parameters: append([]*huma.Param{
 			pathParam("topic", "the topic, with %2F for each slash"),
 			queryParam("qos", "0 or 1; in both cases the response is sent once the message is durable", &huma.Schema{Type: huma.TypeInteger, Default: 0}),
@@ -100,26 +102,51 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 		return err
 	}
 	operator := s.checkRole(r, auth.Operator)
-	m.MayPublish = operator.open
 	m.MaySend = func() bool { return who.Role.May(auth.Telemetry) || operator.open() }
 	if who.Name != "" && who.Role.May(auth.Telemetry) {
 		m.User = who.Name
-		m.MayPublish = func() bool { return who.Role.May(auth.Operator) }
+	}
+	lacksGrant := false
+	m.MayPublish = func() bool {
+		if m.User == "" && who.Scope == nil {
+			return operator.open() && s.granted(r, auth.PermitPublish)
+		}
+		lacksGrant = who.Role == auth.Operator && !who.Scope.Grants(auth.PermitPublish)
+		return mayPublishOn(who, m.Topic)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
 	defer cancel()
-	if who.Scope != nil {
-		restrictTopicMessage(ctx, m)
-	}
+	confineTopicMessage(ctx, m)
 	err = s.backend.Topics.PublishMessage(ctx, r, m)
 	if err != nil && !errors.As(err, new(*TopicError)) {
 		return newProblem(http.StatusServiceUnavailable, "%v", err)
+	}
+	if lacksGrant && err != nil {
+		refusal := grantRefusal(auth.PermitPublish)
+		s.noteRefusal(r, infoOf(r.Context()).route, refusal)
+		return refusalProblem(refusal)
 	}
 	if who.Scope != nil && m.User != "" {
 		return err
 	}
 	return operator.explain(err)
 }
+
+// mayPublishOn decides about a user's message that is no telemetry. The reserved topics reach shadows, jobs and provisioning. The
+// action publish does not cover those, and of them only shadows have an action.
+func mayPublishOn(who auth.Principal, topic string) bool {
+	switch {
+	case who.Scope == nil:
+		return who.Role.May(auth.Admin)
+	case !who.Scope.Grants(auth.PermitPublish):
+		return false
+	case shadowTopic.MatchString(topic):
+		return who.Scope.Permits(auth.PermitShadows)
+	}
+	return !strings.HasPrefix(topic, "$")
+}
+
+var shadowTopic = regexp.MustCompile(`^\$aws/things/[^/]+/shadow/`)
 
 func (s *Server) readTopicMessage(r *http.Request, p *params) (m *TopicMessage, err error) {
 	m = &TopicMessage{Topic: p.path("topic"), Retain: p.query.Get("retain") == "true"}

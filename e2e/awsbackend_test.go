@@ -108,7 +108,7 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 		testenv.Missing(t, "boto3 and the aws tool are not installed: make test-deps installs them")
 	}
 	c, n, dir := secureNode(t)
-	operator := strings.Fields(runAsOwner(t, n, "token", "create", "backend", "--role", "operator", "--aws"))
+	operator := strings.Fields(runAsOwner(t, n, "token", "create", "backend", "--role", "admin", "--aws"))
 	viewer := strings.Fields(runAsOwner(t, n, "token", "create", "dashboard", "--role", "viewer", "--aws"))
 	value := func(variable string) string { _, v, _ := strings.Cut(variable, "="); return v }
 	wants(t, "tokens", runAsOwner(t, n, "token", "list"), value(operator[0]))
@@ -184,11 +184,11 @@ func testRoutesForDevicesCheckRoles(t *testing.T) {
 		"POST /topics/devices%2Fd%2Ftelemetry":                    send,
 		"POST /topics/dt%2Fd%2Fstate":                             send,
 		"POST /topics/$aws%2Frules%2Fr%2Fdevices%2Fd%2Ftelemetry": send,
-		"POST /topics/devices%2Fd%2Fcommands":                     write,
-		"POST /topics/other?retain=true":                          write,
-		"POST /topics/$aws%2Fthings%2Fd%2Fshadow%2Fupdate":        write,
-		"POST /topics/$aws%2Fthings%2Fd%2Fjobs%2Fstart-next":      write,
-		"POST /topics/$aws%2Fcertificates%2Fcreate%2Fjson":        write,
+		"POST /topics/devices%2Fd%2Fcommands":                     "admin",
+		"POST /topics/other?retain=true":                          "admin",
+		"POST /topics/$aws%2Fthings%2Fd%2Fshadow%2Fupdate":        "admin",
+		"POST /topics/$aws%2Fthings%2Fd%2Fjobs%2Fstart-next":      "admin",
+		"POST /topics/$aws%2Fcertificates%2Fcreate%2Fjson":        "admin",
 		"GET /things/d/shadow":                                    read,
 		"POST /things/d/shadow":                                   write,
 		"DELETE /things/d/shadow":                                 write,
@@ -198,7 +198,7 @@ func testRoutesForDevicesCheckRoles(t *testing.T) {
 		"PUT /things/d/jobs/$next":                                write,
 		"POST /things/d/jobs/j":                                   write,
 		"GET /retainedMessage":                                    read,
-		"GET /retainedMessage/other":                              read,
+		"GET /retainedMessage/other":                              "admin",
 		"POST /api/v1/provision":                                  "",
 		"POST /api/v1/provision/certificates":                     "",
 	}

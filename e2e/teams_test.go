@@ -26,6 +26,7 @@ func (m team) checkDailyWork() {
 ---
 `+northRule("protected", ", for: 24h"), "apply -f - --owner platform")
 	m.admin.run(0, "", "notify silence add --device zzmark --rule theirs --for 1h")
+	m.checkSharedTexts()
 	m.asRoot("POST /api/v1/telemetry", `[{"device_id":"own-1","sensors":"broken"},{"device_id":"own-1","sensors":{"v":1}}]`)
 
 	m.expect(200, "GET /dashboards/plant", "", "All", "Listed")

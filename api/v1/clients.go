@@ -48,6 +48,8 @@ type MQTTWill struct {
 	RetainedMessage
 	Retain bool  `json:"retain"`
 	Delay  int64 `json:"delay_seconds"`
+
+	PayloadHidden bool `json:"payload_hidden,omitempty" doc:"payload is empty, because the caller may not watch messages"`
 }
 
 // MQTTClientList answers GET /api/v1/clients.

@@ -43,6 +43,7 @@ type parser struct {
 	operands   int
 	names      []token // of sensors
 	uses       uses
+	literals   []literal  // see Mask
 	readings   *Condition // set by ParseCondition
 	selector   bool       // set by ParseSelector
 }
@@ -160,6 +161,9 @@ func (p *parser) condition() (node, error) {
 	}
 	op := p.token.text
 	p.advance()
+	if op == "=" || op == "!=" {
+		p.noteLiteral(f, "=")
+	}
 	v, err := p.value(f)
 	return &comparison{of: f, op: op, values: []value{v}}, err
 }
@@ -223,6 +227,7 @@ func (p *parser) like(f field) (node, error) {
 		return nil, p.expected(`a quoted pattern, such as "pump-*"`)
 	}
 	pieces := strings.Split(p.token.text, "*")
+	p.noteLiteral(f, "like")
 	p.advance()
 	return &like{of: f, pieces: pieces}, nil
 }
@@ -233,6 +238,7 @@ func (p *parser) list(f field) (node, error) {
 	}
 	n := &comparison{of: f, op: "="}
 	for {
+		p.noteLiteral(f, "=")
 		v, err := p.value(f)
 		if err != nil {
 			return nil, err

@@ -39,12 +39,13 @@ data, viewer = client(), client(key=VIEWER_KEY, secret=VIEWER_SECRET)
 topics = ["a/b c/d", "a//b/", "/a/../b", "price/$5:x=y&z?", "größe/温度", "100%/%2F", "a*(b)!~'@,;"]
 for topic in topics:
     data.publish(topic=topic, qos=1, retain=True, payload=b"\xff" + topic.encode())
-    got = viewer.get_retained_message(topic=topic)
+    got = data.get_retained_message(topic=topic)
     assert (got["topic"], got["payload"], got["qos"]) == (topic, b"\xff" + topic.encode(), 1), got
 pages = list(viewer.get_paginator("list_retained_messages").paginate(PaginationConfig={"PageSize": 3}))
 assert len(pages) == 3 and sorted(m["topic"] for page in pages for m in page["retainedTopics"]) == sorted(topics), pages
 data.publish(topic=topics[0], retain=True)
-refused("ResourceNotFoundException", "retained", viewer.get_retained_message, topic=topics[0])
+refused("ResourceNotFoundException", "retained", data.get_retained_message, topic=topics[0])
+refused("ForbiddenException", "only admins may watch", viewer.get_retained_message, topic=topics[1])
 refused("InvalidRequestException", "UTF-8", data.publish, topic="a\0b")
 data.publish(topic="devices/lamp/commands", qos=1, payload="on", contentType="text/plain; charset=utf-8", responseTopic="replies/a b",
              correlationData="Nw==", userProperties=[{"unit": "°C"}], payloadFormatIndicator="UTF8_DATA", messageExpiry=600)

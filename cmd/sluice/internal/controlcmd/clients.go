@@ -181,8 +181,12 @@ func printClient(w io.Writer, c *v1.MQTTClient) error {
 		}
 	}
 	if m := c.Will; m != nil {
+		payload := payloadExcerpt(&m.RetainedMessage)
+		if m.PayloadHidden {
+			payload = "(the payload needs the action watch)"
+		}
 		t.Row("  will", fmt.Sprintf("%s, QoS %d, %s, %d s after the connection is lost: %s", output.Printable(m.Topic), m.QoS,
-			map[bool]string{true: "retained", false: "not retained"}[m.Retain], m.Delay, payloadExcerpt(&m.RetainedMessage)))
+			map[bool]string{true: "retained", false: "not retained"}[m.Retain], m.Delay, payload))
 	}
 	for _, r := range c.Refused[:min(len(c.Refused), 5)] {
 		t.Row("  refused", view.RefusalText(&r))

@@ -16,14 +16,15 @@ import (
 
 // RetainedCmd is the command "sluice retained".
 type RetainedCmd struct {
-	List   retainedListCmd   `cmd:"" role:"viewer" help:"List retained messages by topic."`
+	List   retainedListCmd   `cmd:"" role:"admin" help:"List retained messages by topic."`
 	Delete retainedDeleteCmd `cmd:"" role:"operator" help:"Delete retained messages; without --confirm, only list them."`
 }
 
 type retainedListCmd struct {
 	connect.APIFlags
-	Filter string `arg:"" default:"#" help:"MQTT topic filter (${default}). A topic without wildcards returns its full payload."`
-	Limit  int    `default:"1000" help:"Maximum number of messages; 0 for all."`
+	Filter    string `arg:"" default:"#" help:"MQTT topic filter (${default}). A topic without wildcards returns its full payload."`
+	Limit     int    `default:"1000" help:"Maximum number of messages; 0 for all."`
+	NoPayload bool   `help:"Omit the payloads, which needs only the viewer role."`
 	listing.FormatFlag
 }
 
@@ -32,7 +33,7 @@ func (c *retainedListCmd) Run(ctx context.Context) error {
 		return errors.New("--limit must not be negative: use 0 for all messages")
 	}
 	return c.With(func(cl *client.Client) error {
-		return listing.Print(c.Selected(), "retained", c.Limit, retainedColumns, cl.Retained(ctx, c.Filter, true))
+		return listing.Print(c.Selected(), "retained", c.Limit, retainedColumns, cl.Retained(ctx, c.Filter, !c.NoPayload))
 	})
 }
 
