@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/alerts/webhook"
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -25,11 +23,6 @@ type Config struct {
 
 // Shards are those of the cluster.
 type Shards interface {
-	// Leads reports whether this node takes itself to lead a shard.
-	Leads(telemetry.ShardID) bool
-	// Confirm says that all events of a shard up to an index were delivered, or are dead
-	// letters. It does not block.
-	Confirm(telemetry.ShardID, uint64)
 	// Of is the shard of a device.
 	Of(device string) telemetry.ShardID
 	// Call brings a request, which is harmless to repeat, to the log of a shard and waits for the response.
@@ -56,18 +49,15 @@ type Deps struct {
 	Subscribers Subscribers
 	// Peers sends to the Hear of all other nodes, as far as they can be reached.
 	Peers func(body []byte)
-	// Level returns the cluster's feature level. From level 16, the caller delivers through [Alerts.Webhook]. It may be nil.
-	Level func() uint32
 }
 
 // Alerts tell of anomaly events. All methods may be called from any goroutine, Run once.
 type Alerts struct {
-	logger     *slog.Logger
-	deps       Deps
-	events     chan []anomalies.Event
-	parts      chan []anomalies.Part
-	webhook    *webhook.Sender // nil when none is configured
-	deliveries *deliveries     // of the webhook
+	logger  *slog.Logger
+	deps    Deps
+	events  chan []anomalies.Event
+	parts   chan []anomalies.Part
+	webhook *webhook.Sender // nil when none is configured
 }
 
 // queueMax bounds the batches of events that wait to be told; beyond it they are dropped from
@@ -84,21 +74,14 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps) 
 	if a.webhook, err = webhook.New(logger, reg, *cfg.Webhook); err != nil {
 		return nil, fmt.Errorf("alerts.webhook: %w", err)
 	}
-	a.deliveries = newDeliveries(deps.Shards.Confirm)
 	return a, nil
 }
 
 // Webhook returns nil if none is configured.
 func (a *Alerts) Webhook() *webhook.Sender { return a.webhook }
 
-// Confirms reports whether events are ever confirmed.
-func (a *Alerts) Confirms() bool { return a.webhook != nil }
-
 // Emit takes events of a shard that is led here, in their order.
 func (a *Alerts) Emit(events []anomalies.Event) {
-	if a.sends() {
-		a.deliveries.expect(events)
-	}
 	select {
 	case a.events <- events:
 	default:
@@ -110,9 +93,6 @@ func (a *Alerts) Emit(events []anomalies.Event) {
 func (a *Alerts) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	if a.webhook != nil {
-		running.Go(func() { a.webhook.Run(ctx) })
-	}
 	running.Go(func() { a.relay(ctx) })
 	for {
 		select {
@@ -124,21 +104,15 @@ func (a *Alerts) Run(ctx context.Context) {
 	}
 }
 
-// announce tells of events of a shard that is led here. What is replayed is for the webhook alone: the others
-// heard of it, or read the list.
+// announce tells of events of a shard that is led here.
 func (a *Alerts) announce(events []anomalies.Event) {
 	var shown []anomalies.Event
 	for i := range events {
 		e := &events[i]
-		if e.For&anomalies.Receivers != 0 {
-			if err := a.deliver(e); err != nil {
-				a.logger.Error("encode anomaly event", "err", err)
-			}
-		}
-		if e.For&anomalies.Subscribers != 0 && a.deps.Subscribers.Wanted() {
+		if e.For&(anomalies.Receivers|anomalies.Subscribers) != 0 && a.deps.Subscribers.Wanted() {
 			a.deps.Subscribers.Publish(anomalies.Message(&e.Anomaly, e.Transition))
 		}
-		if e.For&anomalies.Streams != 0 && !e.Repeat {
+		if e.For&anomalies.Streams != 0 {
 			shown = append(shown, *e)
 		}
 	}
@@ -179,21 +153,10 @@ func kindOf(e *anomalies.Event) v1.EventKind {
 	return v1.EventOpened
 }
 
-// deliver gives an event to the webhook and to subscribers.
-func (a *Alerts) deliver(e *anomalies.Event) (err error) {
-	if a.sends() {
-		err = a.send(*e, new(api.AnomalyOf(&e.Anomaly)))
-	}
-	if !e.Repeat && a.deps.Subscribers.Wanted() {
-		a.deps.Subscribers.Publish(anomalies.Message(&e.Anomaly, e.Transition))
-	}
-	return err
-}
-
 // Troubles are alarms about events that the receiver does not take.
-func (a *Alerts) Troubles(now time.Time) []string {
+func (a *Alerts) Troubles() []string {
 	if a.webhook == nil {
 		return nil
 	}
-	return a.webhook.Troubles(now)
+	return a.webhook.Troubles()
 }

@@ -32,7 +32,6 @@ const (
 type spool struct {
 	disk vfs.FS
 	keys *atrest.Keyring
-	key  string // id of the key that both files are under; it needs mu
 
 	syncing sync.Mutex // one sync at a time: who waits for it is served by the next one
 	mu      sync.Mutex // is held for a write into the page cache, and for the one sync of a new file
@@ -206,7 +205,6 @@ func (s *spool) begin() error { return s.beginOver(0) }
 
 // rekey overwrites both files whole, one after the other, so that no frame under an earlier key, or under none, is left.
 func (s *spool) rekey() error {
-	key := s.keys.Current()
 	for range s.files {
 		size, err := s.files[1-s.active].Size()
 		if err == nil {
@@ -216,7 +214,6 @@ func (s *spool) rekey() error {
 			return err
 		}
 	}
-	s.key = key
 	return nil
 }
 
@@ -250,11 +247,6 @@ func (s *spool) beginOver(size int64) error {
 func (s *spool) write(content []byte) (uint64, error) {
 	if s.failed != nil {
 		return 0, s.failed
-	}
-	if s.key != s.keys.Current() { // the feature level has risen
-		if err := s.rekey(); err != nil {
-			return 0, err
-		}
 	}
 	content, err := s.keys.Seal(content)
 	if err != nil {

@@ -188,9 +188,6 @@ type Config struct {
 	// Mapper finds telemetry on other topics than ours; nil: there is none.
 	Mapper Mapper
 
-	// Level returns the cluster's feature level; nil means 0.
-	Level func() uint32
-
 	// Reserved serves topics that begin with $; nil: there are none but the broker's own.
 	Reserved Reserved
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/trace"
@@ -29,7 +28,6 @@ func startSite(t *testing.T) *mappedSite {
 	s := &mappedSite{memory: newMemory(), mapper: mapping.New(nil)}
 	s.Broker = start(t, Config{
 		Authenticator: byUser{}, Authorizer: byPolicy{a}, Mapper: s.mapper,
-		Level: func() uint32 { return feature.Latest },
 		Trace: trace.New(prometheus.NewRegistry(), trace.Config{BytesMax: 1 << 20}),
 	}, s.memory)
 	s.reader, _ = dial(t, s.Broker, 5, "reader", connectOptions{user: "reader"})

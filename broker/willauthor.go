@@ -12,13 +12,12 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // willAuthor is kept with a will that its client may publish, but whose readings were not authorized at CONNECT: they were
-// denied, or no mapping produced any. It requires feature level 21.
+// denied, or no mapping produced any.
 type willAuthor struct {
 	identity string
 	address  string
@@ -72,15 +71,10 @@ func (c *conn) authorizeWill(will *packets.ConnectParams) (author *willAuthor, o
 	case denialOf(p, mayStore(c.rights, will.WillTopic, c.mayWrite)) == nil:
 		return nil, true
 	}
-	author = c.willAuthor()
-	return author, author != nil && as == ""
+	return c.willAuthor(), as == ""
 }
 
-// willAuthor returns nil while a node of an earlier release may publish the will.
 func (c *conn) willAuthor() *willAuthor {
-	if c.b.cfg.Level == nil || c.b.cfg.Level() < feature.Version12 {
-		return nil
-	}
 	who := c.who()
 	return &willAuthor{identity: who.Identity, address: who.Address.String(), restricted: who.Policies != nil || who.Claim != ""}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -91,7 +90,7 @@ func newWorld() *world {
 			b.change(func() { b.news.Rung = b.news.Rung || n.Topic == commands.BellPrefix+"d" })
 		}
 	})
-	w.Service = New(slog.New(slog.DiscardHandler), nil, w, func() (uint32, uint32) { return 1, feature.Management })
+	w.Service = New(slog.New(slog.DiscardHandler), nil, w, func() uint32 { return 1 })
 	return w
 }
 

@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -188,7 +187,7 @@ func (f *fetcher) hear(news broker.News) {
 func (f *fetcher) step(ctx context.Context) error {
 	if !f.more && len(f.take.Settled) == 0 {
 		answers, err := f.ask(ctx, f.take.Device, commands.Takeable(f.take.Device))
-		if err != nil && !errors.Is(err, errTooEarly) { // then there are no commands yet
+		if err != nil {
 			return err
 		}
 		for _, answer := range answers {

@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -73,9 +72,6 @@ func (s *Service) Waiting(ctx context.Context, ring func(bell string)) error {
 	q := commands.Selection{Statuses: 1 << commands.Waiting, Limit: waitingPage}
 	for {
 		list, err := s.List(ctx, q)
-		if errors.Is(err, errTooEarly) {
-			return nil
-		}
 		for _, c := range list {
 			if c.Device != q.AfterDevice {
 				ring(commands.BellPrefix + c.Device)

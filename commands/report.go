@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -102,9 +101,6 @@ func (s *Service) record(ctx context.Context, dev, id string, payload []byte, is
 		return refusal, nil
 	}
 	report.Device, report.ID = dev, id
-	if _, err := s.count(); errors.Is(err, errTooEarly) {
-		return notFound, nil
-	}
 	response, err := s.callBatched(ctx, dev, report.Request(), urgent)
 	if err != nil {
 		return commands.Refusal{}, err

@@ -14,8 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -28,8 +26,8 @@ type Shards interface {
 	Targets(ctx context.Context, set targets.Set) ([]string, error)
 }
 
-// Cluster tells the number of shards, 0 before the cluster is initialised, and its feature level. It does not block.
-type Cluster func() (shards, level uint32)
+// Cluster returns the number of shards, or 0 before the cluster is initialised. It does not block.
+type Cluster func() uint32
 
 // Service is the commands of the whole cluster as one node serves them.
 type Service struct {
@@ -52,29 +50,19 @@ func New(logger *slog.Logger, reg prometheus.Registerer, shards Shards, cluster 
 // callMax is how long one request to a shard may take, with an election in between.
 const callMax = 15 * time.Second
 
-// errTooEarly answers while the cluster is being upgraded.
-var errTooEarly = fmt.Errorf("commands need feature level %d: %s (%w)", feature.Management, feature.Remedy, store.ErrUnavailable)
-
-// count is the number of shards, once they can have commands.
+// count is the number of shards.
 func (s *Service) count() (uint32, error) {
-	switch shards, level := s.cluster(); {
-	case shards == 0:
+	shards := s.cluster()
+	if shards == 0 {
 		return 0, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
-	case level < feature.Management:
-		return 0, errTooEarly
-	default:
-		return shards, nil
 	}
+	return shards, nil
 }
 
 func (s *Service) call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	response, err := s.shards.Call(ctx, id, request)
-	if errors.Is(err, rpc.ErrVersion) { // its leader has not heard of the level yet
-		err = errTooEarly
-	}
-	return response, err
+	return s.shards.Call(ctx, id, request)
 }
 
 // callHome proposes a request to the shard of a device.

@@ -93,7 +93,7 @@ func TestStreamGrantIsShortAndNotShared(t *testing.T) {
 	})
 }
 
-func TestDeviceLinkIsBoundFromItsFeatureLevelOn(t *testing.T) {
+func TestDeviceLinkIsBoundToItsDevice(t *testing.T) {
 	l, lamp, _ := twoArtefacts()
 	now := time.Now()
 	_, token, _ := strings.Cut(l.DeviceLink("", "lamp.1", lamp, now), "?token=")
@@ -105,9 +105,5 @@ func TestDeviceLinkIsBoundFromItsFeatureLevelOn(t *testing.T) {
 		if l.CheckLink(lamp, changed, now) == nil {
 			t.Errorf("token %s is accepted", changed)
 		}
-	}
-	l.cfg.DeviceLinks = func() bool { return false }
-	if got, want := l.DeviceLink("", "lamp.1", lamp, now), l.Link("", lamp, now); got != want {
-		t.Errorf("during an upgrade the link is %s, want %s", got, want)
 	}
 }

@@ -26,8 +26,6 @@ type Config struct {
 	OwnURL string // of this node
 	// Secrets are the same on all nodes. The first one signs links, and any is accepted.
 	Secrets []string
-	// DeviceLinks reports whether all nodes accept links that are bound to a device; nil: they do.
-	DeviceLinks func() bool
 }
 
 // Documents are the settings of the cluster. They are implemented by *settings.Settings.

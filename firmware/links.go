@@ -33,21 +33,14 @@ func (l *Library) Link(base string, a *manifest.Artefact, now time.Time) string 
 	return l.DeviceLink(base, "", a, now)
 }
 
-// DeviceLink is a Link that works only while [Library.Authorize] allows the device the artefact. Until all nodes
-// accept such links it is a plain Link.
+// DeviceLink is a Link that works only while [Library.Authorize] allows the device the artefact.
 func (l *Library) DeviceLink(base, device string, a *manifest.Artefact, now time.Time) string {
-	if !l.BindsLinks() {
-		device = ""
-	}
 	token := l.Token(device, a, now)
 	if device != "" {
 		token += "." + device
 	}
 	return l.Base(base) + linkFolder(a) + a.File + "?token=" + token
 }
-
-// BindsLinks reports whether all nodes accept links that are bound to a device.
-func (l *Library) BindsLinks() bool { return l.cfg.DeviceLinks == nil || l.cfg.DeviceLinks() }
 
 // Token is the token of a link without the device at its end, for a path that names the device already.
 func (l *Library) Token(device string, a *manifest.Artefact, now time.Time) string {

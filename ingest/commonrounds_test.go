@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -29,7 +28,7 @@ type roundsNode struct {
 	slowest          time.Duration // of the fleet, outside shard 2
 }
 
-func newRoundsNode(t *testing.T, level uint32) *roundsNode {
+func newRoundsNode(t *testing.T) *roundsNode {
 	n := new(roundsNode)
 	clock := func() time.Time { return time.Now().Add(testSkew) }
 	n.Pipeline = open(t, routerFunc(func(id telemetry.ShardID, data []byte, done func([]byte, error)) {
@@ -49,7 +48,6 @@ func newRoundsNode(t *testing.T, level uint32) *roundsNode {
 		c.BytesOpenMax = 1 << 30
 		c.Linger = testPeriod / 2
 		c.RoundPeriod, c.RoundClock = testPeriod, clock
-		c.Level = func() uint32 { return level }
 	})
 	t.Cleanup(n.Close)
 	return n
@@ -90,7 +88,7 @@ func (n *roundsNode) synchronous(client string, pause time.Duration) (sent int) 
 func TestBusyNodeSendsOnlyInCommonRounds(t *testing.T) {
 	for _, clients := range []int{1, 10, 2000} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newRoundsNode(t, feature.Version11)
+			n := newRoundsNode(t)
 			n.fleet(clients)
 			drain(t, n.Pipeline)
 			if n.others > 1 || n.inRounds < 40 || n.inRounds > 3*41 || n.slowest > testPeriod+testCommit {
@@ -100,20 +98,9 @@ func TestBusyNodeSendsOnlyInCommonRounds(t *testing.T) {
 	}
 }
 
-func TestCommonRoundsRequireTheFeatureLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newRoundsNode(t, feature.Version11-1)
-		n.fleet(100)
-		drain(t, n.Pipeline)
-		if n.inRounds > 0 {
-			t.Errorf("%d blocks have a mark that earlier versions reject", n.inRounds)
-		}
-	})
-}
-
 func TestCommonRoundsDoNotWaitForAStalledShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newRoundsNode(t, feature.Version11)
+		n := newRoundsNode(t)
 		n.stall = 3 * time.Second
 		n.fleet(100)
 		drain(t, n.Pipeline)
@@ -125,7 +112,7 @@ func TestCommonRoundsDoNotWaitForAStalledShard(t *testing.T) {
 
 func TestSynchronousClientDoesNotWaitForCommonRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newRoundsNode(t, feature.Version11)
+		n := newRoundsNode(t)
 		if got := n.synchronous("lone", 38*time.Millisecond); got != 50 {
 			t.Errorf("a distant client on a quiet node sent %d messages, want 50", got)
 		}

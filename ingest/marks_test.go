@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -15,11 +14,11 @@ const (
 	receivedAt = 1_769_180_400 * oneSecond
 )
 
-// publishAtLevel sends the publishes of device d a minute apart. It returns the times of the rows and the last result.
-func publishAtLevel(t *testing.T, level uint32, pubs ...telemetry.Publish) (times []int64, last telemetry.Result) {
+// publishInTurn sends the publishes of device d a minute apart. It returns the times of the rows and the last result.
+func publishInTurn(t *testing.T, pubs ...telemetry.Publish) (times []int64, last telemetry.Result) {
 	t.Helper()
 	n := newNetwork(3, func() fate { return pass })
-	p := open(t, n, func(c *Config) { c.Level = func() uint32 { return level } })
+	p := open(t, n, func(*Config) {})
 	defer p.Close()
 	for i, pub := range pubs {
 		pub.Device, pub.Topic, pub.QoS, pub.PacketID = "d", "devices/d/telemetry", 1, 1
@@ -53,18 +52,15 @@ func TestTimesNear1970(t *testing.T) {
 		"released importer":   {[]telemetry.Publish{imported}, []int64{5 * oneSecond}},
 		"declared as history": {[]telemetry.Publish{{Payload: []byte(`{"timestamp":5,"backfill":true,"sensors":{"t":21}}`)}}, []int64{5 * oneSecond}},
 	} {
-		if got, _ := publishAtLevel(t, feature.Marks, c.pubs...); !slices.Equal(got, c.want) {
+		if got, _ := publishInTurn(t, c.pubs...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: rows at %v, want %v", name, got, c.want)
 		}
 	}
 }
 
-func TestMarkedReadingsWaitForTheFeatureLevel(t *testing.T) {
+func TestMarkedReadingsAreStored(t *testing.T) {
 	pub := telemetry.Publish{Payload: []byte(`{"sensors":{"t":21,"flow":0,"state":"RUN"},"quality":{"flow":"bad"}}`)}
-	if rows, r := publishAtLevel(t, feature.Marks-1, pub); len(rows) != 2 || !strings.Contains(r.Note, feature.Remedy) {
-		t.Errorf("before the level: %d rows, warning %q; want 2 and the remedy", len(rows), r.Note)
-	}
-	if rows, r := publishAtLevel(t, feature.Marks, pub); len(rows) != 3 || r.Note != "" {
-		t.Errorf("at the level: %d rows, warning %q; want 3 and none", len(rows), r.Note)
+	if rows, r := publishInTurn(t, pub); len(rows) != 3 || r.Note != "" {
+		t.Errorf("%d rows, warning %q; want 3 and none", len(rows), r.Note)
 	}
 }

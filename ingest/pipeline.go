@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/gate"
 	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
@@ -38,7 +37,7 @@ type Config struct {
 	// It does so less often when commits take long. On an idle node messages
 	// do not wait for it.
 	Linger time.Duration
-	// RoundPeriod makes a busy node close its blocks only at multiples of this period on RoundClock, from feature level 20.
+	// RoundPeriod makes a busy node close its blocks only at multiples of this period on RoundClock.
 	// 0 disables these common rounds.
 	RoundPeriod time.Duration
 	// RoundClock is a clock that all nodes share. It must not block; nil means the local clock.
@@ -52,8 +51,6 @@ type Config struct {
 	Replayed func() time.Time
 	// RetentionMin returns the shortest period of the retention rules, or 0 if there is none. It may be nil.
 	RetentionMin func() time.Duration
-	// Level returns the cluster's feature level; nil means 0.
-	Level func() uint32
 	// FromMetadata returns the metadata keys whose numbers are also readings. It may be nil.
 	FromMetadata func() []string
 }
@@ -137,7 +134,6 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, router Rout
 	}
 	p := &Pipeline{logger: logger, metrics: newMetrics(reg), cfg: cfg, router: router, started: time.Now(), pace: newPace(cfg.Target, cfg.Shards)}
 	p.pace.period = cfg.RoundPeriod
-	p.stamper.Level = cfg.Level
 	p.parsers.New = func() any { return &parser{scanner: telemetry.NewScanner()} }
 	p.rounds = &rounds{linger: p.localLinger, pending: p.pendingLocal, timeout: p.roundTimeout}
 	p.common = &rounds{linger: p.roundLinger, pending: p.pending.Load, timeout: p.roundTimeout, align: p.alignRound}
@@ -196,7 +192,7 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	for i := range msgs {
 		pub.Readings += int32(len(msgs[i].Readings))
 	}
-	if period := p.commonPeriod(); period > 0 {
+	if period := p.cfg.RoundPeriod; period > 0 {
 		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
 		t.result.InRound = t.ticket.urgency == urgencyRound
 	}
@@ -269,7 +265,7 @@ func (p *Pipeline) parse(ps *parser, pub *telemetry.Publish) (msgs []telemetry.M
 			readMetadata(p.cfg.FromMetadata(), ps.messages)
 		}
 		p.stamper.Stamp(pub, ps.messages)
-		if pub.Bridged != nil && p.cfg.Level != nil && p.cfg.Level() >= feature.Version12 {
+		if pub.Bridged != nil {
 			bridge.Mark(pub.Bridged, ps.messages)
 		}
 	}

@@ -139,7 +139,7 @@ func (p *Pipeline) localLinger() time.Duration {
 }
 
 func (p *Pipeline) lingerMin() time.Duration {
-	if p.commonPeriod() > 0 {
+	if p.cfg.RoundPeriod > 0 {
 		return bypassLinger
 	}
 	return p.cfg.Linger

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -35,7 +34,6 @@ func newBudgetNode(t *testing.T, period time.Duration) *budgetNode {
 		c.BytesOpenMax = 1 << 30
 		c.Linger = max(2*time.Millisecond, period/2)
 		c.RoundPeriod = period
-		c.Level = func() uint32 { return feature.Latest }
 	})
 	t.Cleanup(n.Close)
 	return n

@@ -19,12 +19,9 @@ const rollbacksMax = 64
 
 // writeNew makes a record, unless memory is short and the job can wait.
 func (s *Service) writeNew(ctx context.Context, r *record, p *catalog.Put) (catalog.Outcome, error) {
-	out := catalog.Outcome{Full: true, NoMemory: true}
-	if s.OutOfMemory == nil || !s.OutOfMemory() {
-		var err error
-		if out, err = s.write(ctx, r, p); err != nil || !out.NoMemory {
-			return out, err
-		}
+	out, err := s.write(ctx, r, p)
+	if err != nil || !out.NoMemory {
+		return out, err
 	}
 	if urgent, err := s.rollsBack(ctx, r); err != nil || !urgent {
 		return out, err
@@ -50,7 +47,6 @@ func (s *Service) rollsBack(ctx context.Context, r *record) (bool, error) {
 
 // EndWaiting cancels the executions that devices have not started within a time of being queued, and returns their number. It
 // skips continuous jobs, which would not offer them again, and jobs that are on hold, paused or resumed within that time.
-// It needs feature.Version13.
 func (s *Service) EndWaiting(ctx context.Context, limit time.Duration) (ended int, _ error) {
 	before := s.now().Add(-limit).UnixMicro()
 	records, err := s.records(ctx, &catalog.Selection{Awake: s.now().UnixMicro()})

@@ -25,14 +25,14 @@ func (c atLevel) Apply(at device.At, request []byte) ([]byte, error) {
 	return c.Component.Apply(at, request)
 }
 
-// withBudgets gives each shard a budget at a feature level.
-func (w *world) withBudgets(level uint32) (budgets []*device.Budget) {
+// withBudgets gives each shard a budget.
+func (w *world) withBudgets() (budgets []*device.Budget) {
 	for _, s := range w.shards {
 		registry := device.NewRegistry()
-		registry.Raise(level)
+		registry.Raise(feature.Latest)
 		s.components[executions.Kind].(*executions.State).Budget = &registry.Budget
 		s.components[catalog.Kind].(*catalog.State).Budget = &registry.Budget
-		s.components[executions.Kind] = atLevel{s.components[executions.Kind], level}
+		s.components[executions.Kind] = atLevel{s.components[executions.Kind], feature.Latest}
 		budgets = append(budgets, &registry.Budget)
 	}
 	return budgets
@@ -48,7 +48,7 @@ func limit(budgets []*device.Budget, bytes int64) {
 func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
 	const fleet = 12_000
 	w := newWorld(t, 0)
-	budgets := w.withBudgets(feature.Version13)
+	budgets := w.withBudgets()
 	spec := jobspec.Spec{ID: "large"}
 	for i := range fleet {
 		spec.Targets.IDs = append(spec.Targets.IDs, fmt.Sprint("d", i))
@@ -68,20 +68,9 @@ func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
 	w.is("large", InProgress, executions.Counts{Queued: fleet})
 }
 
-func TestEarlierLevelsDoNotChargeJobs(t *testing.T) {
-	w := newWorld(t, 10)
-	budgets := w.withBudgets(feature.Version12)
-	limit(budgets, 0)
-	w.create(jobspec.Spec{ID: "a"})
-	w.is("a", InProgress, executions.Counts{Queued: 10})
-	if budgets[0].Spent != 0 {
-		t.Errorf("%d bytes were charged, which version 1.2 would not replay", budgets[0].Spent)
-	}
-}
-
 func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
 	w := newWorld(t, 2)
-	budgets := w.withBudgets(feature.Version13)
+	budgets := w.withBudgets()
 	w.create(jobspec.Spec{ID: "update", Confirm: &jobspec.Confirm{Attribute: "firmware", Value: "2"}})
 	limit(budgets, 0)
 	for i, note := range []string{"E42", strings.Repeat("x", 500)} {
@@ -104,7 +93,7 @@ func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
 func TestEndWaitingCancelsOnlyWhatDevicesHaveLeftQueued(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	w := newWorld(t, 3)
-	w.withBudgets(feature.Version13)
+	w.withBudgets()
 	for _, spec := range []jobspec.Spec{{ID: "plain", Retries: jobspec.Retries{All: 3}}, {ID: "continuous", Continuous: true}, {ID: "paused"}, {ID: "resumed"}} {
 		w.create(spec)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	executions "github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/jobs/jobspec"
-	"github.com/sluice-iot/sluice/shard/rpc"
 )
 
 const topics = "$aws/things/{thing}/jobs/"
@@ -48,7 +46,7 @@ func (s *Service) handler(op executions.Op) awsiot.Handler {
 		}
 		packet, again := r.Packet()
 		reply, err := s.Answer(ctx, &Call{Op: op, Device: r.Value("thing"), Job: r.Value("job"), Namespace: namespace, Payload: r.Payload, Again: again})
-		if err != nil && packet != 0 && !errors.Is(err, rpc.ErrVersion) {
+		if err != nil && packet != 0 {
 			return err // the device sends it again by itself
 		}
 		if e := reply.Execution; e != nil && e.Status.Ended() {

@@ -72,7 +72,7 @@ func (s *Service) Unrenamable(ctx context.Context, from, to string) (ids []strin
 }
 
 // RenameGroup changes the targets of the jobs that have not ended, while the members have both names. It may be repeated, because the
-// record changes last. It needs feature level 21.
+// record changes last.
 func (s *Service) RenameGroup(ctx context.Context, from, to string) error {
 	return s.eachOpen(ctx, func(r *record) error {
 		next, _ := s.renamedTargets(r.Spec.Targets, from, to)

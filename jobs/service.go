@@ -50,10 +50,6 @@ type Service struct {
 	// WithheldBefore returns a time in microseconds, or 0. Jobs that were created before it release no devices. It may be nil.
 	WithheldBefore func() int64
 
-	// OutOfMemory reports whether this node must refuse new jobs by itself, because the feature level does not charge them
-	// to the shards' budgets yet. It may be nil.
-	OutOfMemory func() bool
-
 	// Expand replaces placeholders in a document whenever a device gets it. It may be nil, is set before the service is used, and does
 	// not block.
 	Expand func(device string, document []byte) []byte

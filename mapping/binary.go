@@ -48,9 +48,6 @@ func (p *reader) binary(n ast.Node, r *rule, message string) {
 			p.wrong(n, "message: %w", err)
 		}
 	}
-	if r.decode != nil || p.schema != nil {
-		r.needsVersion11 = "decoding CBOR or Protobuf"
-	}
 }
 
 // decoded returns the payload in the form that paths apply to. The quarantine has the unreadable parts of a binary payload,

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -95,17 +94,13 @@ func TestBinaryPayloads(t *testing.T) {
 	}
 }
 
-func TestNewRulesNameWhatTheyNeed(t *testing.T) {
-	m := New(nil)
-	m.Level = func() uint32 { return feature.Version11 - 1 }
+func TestProtobufRulesNameWhatTheyNeed(t *testing.T) {
 	for rules, want := range map[string]string{
-		binaryRules(t): "upgrade",
 		strings.Replace(binaryRules(t), "acme.", "", 1):   "it has acme.Report",
 		WithDescriptorSet("rules: []", []byte("syntax")):  "--include_imports",
 		`rules: {topic: "a/{device}", payload: protobuf}`: "--descriptor-set",
-		`rules: {topic: "devices/{device}/telemetry"}`:    "upgrade",
 	} {
-		if err := m.CheckOne(map[string]string{"x": rules}, "x"); !strings.Contains(fmt.Sprint(err), want) {
+		if err := CheckOne(map[string]string{"x": rules}, "x"); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%.90s: got %v, want %s", rules, err, want)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func readyCommands(t testing.TB) *Mapper {
@@ -91,19 +89,6 @@ func TestInvalidCommandsAreRefused(t *testing.T) {
 		if err := Check(map[string]string{"m": "commands: [" + command + "]"}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", command, err, want)
 		}
-	}
-}
-
-func TestCommandsNeedTheirFeatureLevel(t *testing.T) {
-	m := New(nil)
-	m.Level = func() uint32 { return feature.Version11 }
-	current, _ := Ready("tasmota")
-	earlier, _ := ReadyAt("tasmota", feature.Version11)
-	if m.CheckOne(map[string]string{"m": current}, "m") == nil {
-		t.Error("commands are accepted")
-	}
-	if err := m.CheckOne(map[string]string{"m": earlier}, "m"); err != nil {
-		t.Error(err)
 	}
 }
 

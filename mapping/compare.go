@@ -54,7 +54,6 @@ func (m *Mapper) Compare(before, after map[string]string) Comparison {
 // trial returns a mapper with decoders of its own, which sends nothing.
 func (m *Mapper) trial(texts map[string]string) *Mapper {
 	trial := New(nil)
-	trial.Level = m.Level
 	trial.DeviceTags = m.DeviceTags
 	_ = trial.Set(texts) // an invalid mapping stores nothing
 	return trial

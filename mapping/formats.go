@@ -25,7 +25,7 @@ func sparkplugDecoder(m *Mapper) Decoder {
 			client = ""
 		}
 		return host.Decode(&sparkplug.Message{
-			Client: client, Topic: m.Topic, Payload: m.Payload, Device: m.Device, Received: m.Received, Online: m.online, Uptimes: m.uptimes,
+			Client: client, Topic: m.Topic, Payload: m.Payload, Device: m.Device, Received: m.Received, Online: m.online, Uptimes: true,
 		}, out)
 	})
 }

@@ -56,8 +56,7 @@ type Message struct {
 	// none. It is a valid id.
 	Device string
 
-	online  []string // see sparkplug.Message.Online
-	uptimes bool     // the pipeline marks and replaces times near 1970
+	online []string // see sparkplug.Message.Online
 
 	tags   *devicetag.Tracker // see Mapper.DeviceTags
 	merges *Merges            // nil: only this message is checked

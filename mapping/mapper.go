@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/sparkplug"
@@ -27,8 +26,6 @@ type Mapper struct {
 	// prefix and whose attribute online is true. Both are set like Send, and may be nil.
 	Connected func(client string) bool
 	Online    func(prefix string) ([]string, error)
-	// Level returns the feature level of the cluster. It is set like Send; nil means the latest.
-	Level func() uint32
 	// DeviceTags adds to the tags that name the device in Telegraf's metrics. It is set like Send, and may be nil.
 	DeviceTags *devicetag.Tracker
 	// StateBytesMax lowers the memory for Sparkplug births. It is set like Send; 0 keeps the default.
@@ -170,7 +167,6 @@ func (m *Mapper) Peek(p *telemetry.Publish, user string) (device string, ok bool
 		return "", false
 	}
 	reader, scratch := New(nil), *p
-	reader.Level = m.Level
 	reader.rules.Store(x)
 	msg := &Message{Topic: p.Topic, Payload: p.Payload, Client: p.Client, User: user, Received: p.Received}
 	ok = reader.publish(&scratch, msg)
@@ -211,9 +207,8 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 	defer m.contexts.Put(c)
 	c.out.Reset()
 	msg.tags = m.DeviceTags
-	msg.uptimes = m.level() >= feature.Marks
 	*c = context{rule: r, received: msg.Received, parts: r.topic.parts(append(c.parts[:0], msg.Client, msg.User), msg.Topic), explain: explain,
-		readings: c.readings[:0], attributes: c.attributes[:0], unread: c.unread[:0], keys: c.keys[:0], out: c.out, uptimes: msg.uptimes,
+		readings: c.readings[:0], attributes: c.attributes[:0], unread: c.unread[:0], keys: c.keys[:0], out: c.out,
 		sourced: c.sourced[:0], keepsAll: msg.merges != nil}
 	if name := textOf(r.device, c); name != "" {
 		if id := telemetry.DeviceIDOf(name); telemetry.ValidDeviceID(id) {

@@ -1,12 +1,9 @@
 package mapping
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func ruleWith(keys string) map[string]string {
@@ -14,10 +11,9 @@ func ruleWith(keys string) map[string]string {
 }
 
 // explained returns the dry run of a payload on one line, without the heads of messages that have no time.
-func explained(t *testing.T, level uint32, keys, payload string) string {
+func explained(t *testing.T, keys, payload string) string {
 	t.Helper()
 	m := New(nil)
-	m.Level = func() uint32 { return level }
 	if err := m.Set(ruleWith(keys)); err != nil {
 		t.Fatal(err)
 	}
@@ -63,40 +59,20 @@ func TestListsStatesAndQuality(t *testing.T) {
 		{"credential", ``, `{"accessToken":"x"}`, "skipped: accessToken: may be a credential: list it under values to store it"},
 		{"declared strings", `payload: senml`, `[{"n":"a","vs":"12"},{"n":"b","vs":"OFF"},{"n":"c","vs":"RUN"}]`, `a = "12" (state); b = "OFF" (state); c = "RUN" (state)`},
 	} {
-		if got := explained(t, feature.Latest, c.rule, c.payload); got != c.want {
+		if got := explained(t, c.rule, c.payload); got != c.want {
 			t.Errorf("%s: %s\ngot  %s\nwant %s", c.name, c.payload, got, c.want)
 		}
 	}
 }
 
-func TestUnsetClockReachesOnlyAPipelineThatReplacesIt(t *testing.T) {
+func TestUnsetClockReachesThePipeline(t *testing.T) {
 	for rule, payload := range map[string]string{
 		`time: at, time_zone: Europe/Berlin`: `{"at":"1970-01-01T00:00:09","v":1}`,
 		`payload: opcua`:                     `{"v":{"Value":1,"SourceTimestamp":"1970-01-01T00:00:09Z"}}`,
 	} {
-		for level, want := range map[uint32]string{feature.Marks - 1: "v = 1", feature.Marks: "time of receipt (clock not set); v = 1"} {
-			if got := explained(t, level, rule, payload); !strings.HasPrefix(got, want) {
-				t.Errorf("%s at level %d: got %s, want %s", rule, level, got, want)
-			}
-		}
-	}
-}
-
-func TestNewKeysWaitForTheFeatureLevel(t *testing.T) {
-	upgrading := New(nil)
-	upgrading.Level = func() uint32 { return feature.Marks - 1 }
-	for _, keys := range []string{"quality: q", "quality_codes: opcua", "no_value: []", "payload: opcua", "values: {a: {path: a, no_value: 0}}"} {
-		if err := upgrading.CheckOne(ruleWith(keys), "x"); !strings.Contains(fmt.Sprint(err), feature.Remedy) {
-			t.Errorf("%s during the upgrade: %v", keys, err)
-		}
-		if err := New(nil).CheckOne(ruleWith(keys), "x"); err != nil {
-			t.Errorf("%s after the upgrade: %v", keys, err)
-		}
-	}
-	for _, name := range ReadyNames() {
-		text, _ := ReadyAt(name, feature.Version11)
-		if err := upgrading.CheckOne(map[string]string{name: text}, name); (err != nil) != (name == kindOPCUA || name == "ttn" || name == "tasmota" || name == "chirpstack") {
-			t.Errorf("%s during the upgrade: %v", name, err)
+		const want = "time of receipt (clock not set); v = 1"
+		if got := explained(t, rule, payload); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", rule, got, want)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (r *uaReader) annotate(h *uaHeader, v gjson.Result) error {
 		if !ok {
 			return fmt.Errorf("%s %s is not a valid time", key, shown(spelling(at)))
 		}
-		if known || r.uptimes && max(t, h.time) < telemetry.UptimeMax {
+		if known || max(t, h.time) < telemetry.UptimeMax {
 			h.time = t
 		}
 	}

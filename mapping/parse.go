@@ -111,13 +111,8 @@ func (p *reader) keys(n ast.Node, what string, known map[string]func(ast.Node)) 
 			p.wrong(pair.Key, "%s has no value", key)
 		default:
 			read(pair.Value)
-			switch key {
-			case "quality", "quality_codes", "no_value":
-				p.current.needsMarks = key
-			case "history", "encoded", "largest":
-				p.current.needsUplinks = key
-			case "skip", "zero_if", "series_by":
-				p.current.needsVersion11 = key
+			if key == "history" || key == "encoded" || key == "largest" {
+				p.current.hasUplinkKeys = true
 			}
 		}
 	}
@@ -281,9 +276,6 @@ func (p *reader) rule(n ast.Node) *rule {
 		read(names)
 	}
 	p.binary(n, r, message)
-	if own(&r.topic) {
-		r.needsVersion11 = "a rule for " + r.topic.text
-	}
 	p.complete(n, r, names)
 	return r
 }
@@ -308,7 +300,7 @@ func (p *reader) complete(n ast.Node, r *rule, names []string) {
 	}
 	if decoders[r.kind] != nil {
 		if r.sensor != nil || r.time != nil || r.zone != nil || r.each != nil || r.all != nil || r.leaveOut != nil || r.values != nil || r.attributes != nil || r.allAttributes != nil ||
-			r.quality != nil || r.codes != nil || r.noValue != nil || r.needsUplinks != "" || r.skip != nil || r.seriesBy != nil {
+			r.quality != nil || r.codes != nil || r.noValue != nil || r.hasUplinkKeys || r.skip != nil || r.seriesBy != nil {
 			p.wrong(n, "payload: %s defines its own sensors and times: the rule can only set topic and device", r.kind)
 		}
 		return
@@ -331,9 +323,6 @@ func (p *reader) kind(n ast.Node) string {
 	s := p.text(n)
 	if known := Kinds(); !slices.Contains(known, s) {
 		p.wrong(n, "payload: unknown format %s: use %s", s, strings.Join(known, ", "))
-	}
-	if s == kindOPCUA {
-		p.current.needsMarks = "payload: " + s
 	}
 	return s
 }

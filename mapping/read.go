@@ -23,7 +23,6 @@ const (
 type context struct {
 	rule     *rule
 	received int64
-	uptimes  bool     // see Message
 	parts    []string // client, user, the named parts of the topic, and those of each
 	payload  gjson.Result
 	object   gjson.Result // that the message at hand is made of
@@ -258,9 +257,9 @@ func (c *context) head() error {
 		switch {
 		case known:
 			c.time = t
-		case c.uptimes && t < telemetry.UptimeMax && v.Type == gjson.Number:
+		case t < telemetry.UptimeMax && v.Type == gjson.Number:
 			c.time = 0 // the unit of the counter is unknown, so only the order of messages is kept
-		case c.uptimes && t < telemetry.UptimeMax:
+		case t < telemetry.UptimeMax:
 			c.time, _, _ = telemetry.TimeOf([]byte(v.Raw), nil, c.received) // a zone could make it negative
 		default:
 			c.leftOut("time", shown(spelling(v))+" comes from an unset clock: using the time of receipt")

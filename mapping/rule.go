@@ -40,10 +40,8 @@ type rule struct {
 	// sawOPCDA is set once a list has had the good quality of OPC Classic.
 	sawOPCDA atomic.Bool
 
-	templated      []path // the fields that its templates use
-	needsMarks     string // a key that requires feature.Marks; "" for none
-	needsUplinks   string // likewise for feature.Uplinks
-	needsVersion11 string // likewise for feature.Version11
+	templated     []path // the fields that its templates use
+	hasUplinkKeys bool   // it has the key history, encoded or largest
 }
 
 // step is one step of the path to the objects that become messages: a key, or any key.

@@ -23,7 +23,6 @@ type Search struct {
 func (m *Mapper) Search(device string) *Search {
 	s := &Search{Filters: []string{"gateways/+/telemetry"}, device: device, reader: New(nil), scanner: telemetry.NewScanner()}
 	rules := m.rules.Load()
-	s.reader.Level = m.Level
 	s.reader.rules.Store(rules)
 	rules.each(func(r *rule) {
 		if filter, ok := r.filterFor(telemetry.ForeignName(device)); ok {

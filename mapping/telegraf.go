@@ -60,7 +60,7 @@ func metric(v gjson.Result, namer *series.Namer, m *Message, out *telemetry.Buil
 		return fmt.Errorf("metric %s has no host tag, and the topic does not identify a device", name.Str)
 	}
 	t, known, ok := telemetry.TimeOf([]byte(at.Raw), nil, m.Received)
-	if uptime := m.uptimes && t < telemetry.UptimeMax; !ok || !known && !uptime {
+	if !ok || !known && t >= telemetry.UptimeMax {
 		return fmt.Errorf("metric %s: invalid timestamp %s", name.Str, at.Raw)
 	}
 	status, _ := series.ParseQuality(cmp.Or(member(fields, series.QualityField).Str, member(member(v, "tags"), series.QualityField).Str))

@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/control/access"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (c *Config) validateClosed(problem problems) {
@@ -109,9 +108,7 @@ func (c accessCluster) Peers(ctx context.Context) (reports []access.Node, asked 
 	return reports, max(len(reports), len(peers))
 }
 
-func (c accessCluster) Leads() bool {
-	return c.n.meta.IsLeader() && c.n.meta.State().Feature >= feature.Version11
-}
+func (c accessCluster) Leads() bool { return c.n.meta.IsLeader() }
 
 func (c accessCluster) All(ctx context.Context) []access.Node {
 	peers := c.n.meta.Peers()

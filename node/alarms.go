@@ -23,9 +23,9 @@ func (n *node) addAlarms() {
 	n.alarms.RegisterOwn(
 		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms, n.mergeAlarms,
 		n.lostValueAlarms,
-		singleAlarm(alarm.MemoryFilling, func() string { return n.memory.Alarm(n.budgetsMemory()) }),
+		singleAlarm(alarm.MemoryFilling, n.memory.Alarm),
 		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
-		health.Coded(alarm.OwnerRefused, n.quotaAlarms),
+		health.Coded(alarm.OwnerRefused, n.memory.QuotaAlarms),
 		singleAlarm(alarm.HeadroomLow, n.headroom.Alarm),
 		singleAlarm(alarm.ClockSkew, n.clocks.Alarm),
 		health.Coded(alarm.NodeUnconnected, n.unconnected),
@@ -85,7 +85,7 @@ func (n *node) unconnected() []string {
 	return out
 }
 
-func (n *node) alertTroubles() []string { return n.alerts.Troubles(time.Now()) }
+func (n *node) alertTroubles() []string { return n.alerts.Troubles() }
 
 func (n *node) damagedReplicas() (out []string) {
 	for _, err := range n.host.Damaged() {

@@ -9,7 +9,6 @@ import (
 func (n *node) alertHistory() *history.Service {
 	s := &history.Service{
 		Cluster: n.router,
-		Level:   func() uint32 { return n.meta.State().Feature },
 		Earlier: func(device string) []telemetry.ShardID {
 			state := n.meta.State()
 			return machine.EarlierShards(device, state.Shards, state.Earlier)

@@ -61,10 +61,8 @@ func (n *node) openAlerts() (err error) {
 			n.logger.Warn("alerts.webhook.secret is empty: webhook requests are not signed")
 		}
 	}
-	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.alerts, err = alerts.New(n.logger, n.registry, cfg, alerts.Deps{
 		Shards: alertShards{n}, Streams: n.hub, Subscribers: subscribers{n},
-		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
 		Peers: func(body []byte) {
 			for _, peer := range n.gossip.Peers() {
 				if err := n.peers.Send(peer, frameAnomaly, 0, body); err != nil {
@@ -86,11 +84,6 @@ func (n *node) openAlerts() (err error) {
 // alertShards implements alerts.Shards.
 type alertShards struct{ node *node }
 
-func (s alertShards) Leads(id telemetry.ShardID) bool {
-	r, ok := s.node.host.Shard(id)
-	return ok && r.Status(false).Role == "leader"
-}
-
 func (s alertShards) Of(device string) telemetry.ShardID {
 	return telemetry.ShardOf(device, s.node.meta.State().Shards)
 }
@@ -98,8 +91,6 @@ func (s alertShards) Of(device string) telemetry.ShardID {
 func (s alertShards) Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error) {
 	return s.node.router.Call(ctx, id, request)
 }
-
-func (s alertShards) Confirm(id telemetry.ShardID, index uint64) { s.node.host.Confirm(id, index) }
 
 // subscribers implements alerts.Subscribers.
 type subscribers struct{ node *node }

@@ -33,7 +33,7 @@ func (n *node) openAudit() {
 // sendAudit brings records to the shard that keeps the log.
 func (n *node) sendAudit(ctx context.Context, request []byte) error {
 	s := n.meta.State()
-	if s.Shards == 0 || s.Feature < chain.Level {
+	if s.Shards == 0 {
 		return audit.ErrNotYet
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditSendMax)

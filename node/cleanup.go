@@ -6,7 +6,6 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/control/cleanup"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // openCleanup makes the worker that applies the cleanup setting.
@@ -30,5 +29,5 @@ func (n *node) openCleanup() {
 func (n *node) cleansUp() bool {
 	state := n.meta.State()
 	restored := n.withheldBefore() != 0 || n.isolated() || state.Settings[retention.Kind].Texts[retention.Paused] != ""
-	return state.Feature >= feature.Version13 && n.meta.IsLeader() && n.serving.Load() && n.sys.clock.Sure() && !restored && !n.migration.Active()
+	return n.meta.IsLeader() && n.serving.Load() && n.sys.clock.Sure() && !restored && !n.migration.Active()
 }

@@ -6,12 +6,9 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"github.com/mochi-mqtt/server/v2/packets"
-
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/commands"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/services/coap"
 )
@@ -92,9 +89,6 @@ type coapBackend struct {
 }
 
 func (b coapBackend) LogIn(ctx context.Context, c broker.Credentials) (coap.Login, error) {
-	if b.node.meta.State().Feature < feature.CoAP {
-		return nil, &broker.Refusal{Code: packets.ErrServerUnavailable.Code, Reason: "CoAP requires sluice cluster upgrade"}
-	}
 	login, err := b.node.broker.Load().LogIn(ctx, c)
 	if err != nil {
 		return nil, err

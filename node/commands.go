@@ -11,10 +11,7 @@ import (
 
 // openCommands makes what brings commands to devices, and takes their reports.
 func (n *node) openCommands() {
-	n.commands = commands.NewMapped(n.logger, n.registry, n.router, func() (shards, level uint32) {
-		st := n.meta.State()
-		return st.Shards, st.Feature
-	}, n.mapper)
+	n.commands = commands.NewMapped(n.logger, n.registry, n.router, n.meta.Shards, n.mapper)
 	n.commands.Serve(n.aws)
 	n.mapper.OnCommands(func() {
 		if b := n.broker.Load(); b != nil {

@@ -12,7 +12,6 @@ func (n *node) openComparisons() *comparing.Service {
 	n.comparisons = comparing.New(n.logger, comparing.Deps{
 		Shards: n.router, Control: &detection.Control{Documents: n.settings, Shards: n.router.Detections}, Nodes: n.nodes,
 		Settings: n.detection.Load, Leads: n.meta.IsLeader, Peers: n.reachablePeers, Sensors: n.sensors,
-		Level: func() uint32 { return n.meta.State().Feature },
 	})
 	n.alarms.Register(n.comparisons.Alarms)
 	return n.comparisons

@@ -13,7 +13,7 @@ import (
 func (n *node) connectorService() *connector.Service {
 	n.connectors.Serve(n.nodes)
 	return &connector.Service{
-		Settings: n.settings, Feed: n.feed, Nodes: n.nodes, Level: func() uint32 { return n.meta.State().Feature },
+		Settings: n.settings, Feed: n.feed, Nodes: n.nodes,
 		Peers: n.reachablePeers, Isolated: n.isolated,
 	}
 }
@@ -25,7 +25,7 @@ func (n *node) reachablePeers() []string {
 
 func (n *node) connectorCluster() connector.Cluster {
 	st := n.meta.State()
-	return connector.Cluster{ID: st.ClusterID, Level: st.Feature, Restored: host.RestoredAt(st)}
+	return connector.Cluster{ID: st.ClusterID, Restored: host.RestoredAt(st)}
 }
 
 // runConnectors runs each connector while this node leads the shard that its name hashes to.

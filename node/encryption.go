@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -51,21 +50,17 @@ func (c *EncryptionConfig) validate() error {
 	return err
 }
 
-// Keyring has the operator keys for files other than the log. It encrypts while reached returns true, if encryption is enabled.
-func (c *EncryptionConfig) Keyring(reached func() bool) (*atrest.Keyring, error) {
+// Keyring has the operator keys for files other than the log. It encrypts if encryption is enabled.
+func (c *EncryptionConfig) Keyring() (*atrest.Keyring, error) {
 	keys, err := c.Keys()
 	ring := make([]atrest.Key, len(keys))
 	for i, k := range keys {
 		ring[i] = atrest.Key{ID: k.ID(), Secret: k}
 	}
-	return atrest.NewKeyring(ring, func() bool { return c.Enabled && reached() }), err
+	return atrest.NewKeyring(ring, c.Enabled), err
 }
 
-// openKeyring leaves files plain below the feature level, so that the node can go back to the previous release.
 func (n *node) openKeyring() (err error) {
-	n.keyring, err = n.cfg.WAL.Encryption.Keyring(func() bool {
-		m := n.openedMeta.Load() // a restore writes snapshots before the level is recorded
-		return n.identity.Level() >= feature.Encryption || m != nil && m.State().Feature >= feature.Encryption
-	})
+	n.keyring, err = n.cfg.WAL.Encryption.Keyring()
 	return err
 }

@@ -10,7 +10,7 @@ func (n *node) openFeed() {
 	n.feed = consumers.New(n.logger, n.registry, consumers.Config{
 		Cluster: func() consumers.Cluster {
 			st := n.meta.State()
-			return consumers.Cluster{Shards: st.Shards, Groups: uint32(len(st.Table)), Level: st.Feature}
+			return consumers.Cluster{Shards: st.Shards, Groups: uint32(len(st.Table))}
 		},
 		Leads: func(id telemetry.ShardID) bool {
 			leader, _ := n.host.Leader(id)

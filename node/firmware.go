@@ -21,7 +21,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/store/bucket"
 )
@@ -76,7 +75,6 @@ func (n *node) openFirmware() (err error) {
 	}
 	u.library = firmware.NewLibrary(firmware.Config{
 		URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
-		DeviceLinks: func() bool { return n.meta.State().Feature >= feature.DeviceLinks },
 	}, firmwareDocuments{n.settings, n}, u.files)
 	stream.Serve(n.aws, u.library)
 	n.alarms.RegisterOwn(health.Coded(alarm.FirmwareUnavailable, func() []string { return u.library.Troubles(clock.Now()) }))
@@ -139,9 +137,6 @@ type firmwareDocuments struct {
 
 // Change implements firmware.Documents.
 func (d firmwareDocuments) Change(ctx context.Context, kind, name string, edit func(string) (string, error)) error {
-	if st := d.n.meta.State(); st.Initialized() && st.Feature < feature.Management {
-		return manifest.Errorf(manifest.ErrConflict, "%v", feature.Require(st.Feature, feature.Management, "firmware"))
-	}
 	err := d.Settings.Change(ctx, kind, name, edit)
 	if errors.As(err, new(*settings.InvalidError)) {
 		return manifest.Errorf(device.ErrInvalid, "%v", err)

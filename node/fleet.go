@@ -37,14 +37,6 @@ func (p pubsubNet) Call(ctx context.Context, peer string, frame int, body []byte
 	return p.Mux.Call(ctx, peer, pubsubKinds[frame], 0, body)
 }
 
-// clusterFeatures implements pubsub.Features.
-type clusterFeatures struct {
-	meta     *meta.Meta
-	recorded uint32 // the meta group may still be replaying its log
-}
-
-func (f clusterFeatures) Level() uint32 { return max(f.recorded, f.meta.State().Feature) }
-
 // shardSessions is the shards as the hub wants them.
 type shardSessions struct {
 	*route.Router
@@ -139,7 +131,7 @@ const (
 // openPubsub makes this node's part of the cluster-wide broker; messages come and
 // go when the broker serves.
 func (n *node) openPubsub(epoch uint64) error {
-	cfg := pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds(), Features: clusterFeatures{n.meta, n.identity.Level()}}
+	cfg := pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds()}
 	hub, err := pubsub.New(n.logger, n.registry, cfg, pubsubNet{n.mux, n.meta}, shardSessions{n.router, n.host, n.meta})
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
 
@@ -17,7 +16,7 @@ var plainAttribute = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 
 // attributeNotices names the attributes whose history would be cheaper as readings.
 func (n *node) attributeNotices() []string {
-	if n.stores.database == nil || n.sensors.Level() < feature.Version13 {
+	if n.stores.database == nil {
 		return nil
 	}
 	return noticesOfAttributes(n.stores.database.FrequentAttributes(), n.sensors)

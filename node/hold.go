@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/hold"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/pubsub"
@@ -44,11 +43,8 @@ func (n *node) rolledBack(ctx context.Context, detected time.Time) error {
 
 var errCovered = errors.New("a hold covers this event")
 
-// beginHold does nothing below feature.Version12. The times are those of hold.Record.Covers.
+// beginHold begins a hold, unless one covers the event. The times are those of hold.Record.Covers.
 func (n *node) beginHold(ctx context.Context, cause hold.Cause, started, detected time.Time) error {
-	if n.meta.State().Feature < feature.Version12 {
-		return nil
-	}
 	err := n.settings.Change(ctx, hold.Name, hold.Name, func(text string) (string, error) {
 		if hold.Parse(text).Covers(started, detected) {
 			return "", errCovered
@@ -92,8 +88,7 @@ func (n *node) beginDeferredHold(ctx context.Context) error {
 
 // pauseRetention is for a rollback that peers have revealed, which may have undone changes to rules and groups.
 func (n *node) pauseRetention(ctx context.Context) error {
-	state := n.meta.State()
-	if state.Feature < feature.Version12 || state.Settings[retention.Kind].Texts[retention.Kind] == "" {
+	if n.meta.State().Settings[retention.Kind].Texts[retention.Kind] == "" {
 		return nil
 	}
 	return n.settings.Change(ctx, retention.Kind, retention.Paused, func(string) (string, error) { return retention.AfterRollback, nil })

@@ -4,9 +4,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/jobs/catalog"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/footprint"
-	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/jobs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -16,9 +13,6 @@ func (n *node) openJobs() {
 	n.jobs = jobs.New(n.logger, n.router, func() uint32 { return n.meta.State().Shards }, func() time.Time { return n.sys.clock.Wall(time.Now()).UTC() })
 	n.jobs.Permit = n.checkIsolation
 	n.jobs.WithheldBefore = n.withheldBefore
-	n.jobs.OutOfMemory = func() bool {
-		return n.meta.State().Feature < feature.Version13 && (n.memory.Quota(footprint.KindJobs).Closed() || n.memory.Level() == memory.RefuseQueues)
-	}
 	n.jobs.Serve(n.aws)
 }
 

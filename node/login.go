@@ -24,7 +24,7 @@ func (n *node) openLogin() error {
 	}
 	cfg.IgnorePassword = n.cfg.MQTT.TLS.IgnorePassword
 	cfg.IsSite = n.isSite
-	n.vault = devices.NewVault(func() devices.Documents { return n.settings }, func() uint32 { return n.meta.State().Feature })
+	n.vault = devices.NewVault(func() devices.Documents { return n.settings })
 	cfg.Vault = n.vault
 	cfg.Admit = n.checkDeviceTrust
 	cfg.Provision = func(ctx context.Context, of *trust.Claim, c *broker.Credentials) (string, error) {

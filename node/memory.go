@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/capacity"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -27,18 +26,12 @@ func (c *NodeConfig) resources() capacity.Resources {
 	return capacity.Detect().WithMemory(int64(c.MemoryMiB) << 20)
 }
 
-// budgetsMemory reports whether all nodes support the memory budget. Earlier versions would read a room as a full disk.
-func (n *node) budgetsMemory() bool {
-	m := n.openedMeta.Load()
-	return m != nil && m.State().Feature >= feature.Safeguards
-}
-
 // ownRoom returns false until the replicas are loaded, because the node's memory appears free before.
 func (n *node) ownRoom() (memory.Room, bool) {
 	room, measured := n.memory.Room()
 	opened := n.joined.Load()
 	loaded := opened != nil && measured.After(*opened) && n.host.Load() != background.Replaying
-	return room, loaded && n.budgetsMemory()
+	return room, loaded
 }
 
 // memoryVitals returns the memory's part of mux.Vitals.State.
@@ -53,14 +46,6 @@ func (n *node) memoryVitals() uint64 {
 func (n *node) memoryRoom(peers []string) (memory.Room, bool) {
 	room, known := n.ownRoom()
 	return room.Min(n.rooms.Min(time.Now(), peers)), known
-}
-
-// quotaAlarms is empty until the feature level lets the shards follow the quotas.
-func (n *node) quotaAlarms() []string {
-	if m := n.openedMeta.Load(); m == nil || m.State().Feature < feature.Version13 {
-		return nil
-	}
-	return n.memory.QuotaAlarms()
 }
 
 // measuredNode implements memory.Node.

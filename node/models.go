@@ -13,7 +13,7 @@ func (n *node) keepModelFiles(refs []blob.Ref) { n.updates.files.WantFor(serving
 func (n *node) modelDeps() *serving.Deps {
 	return &serving.Deps{
 		Settings: n.settings, Files: n.updates.files, Feed: n.feed, Shards: n.router, Sensors: n.sensors, Publish: n.intake.Publish,
-		ShardCount: func() uint32 { return n.meta.State().Shards }, Level: func() uint32 { return n.meta.State().Feature },
+		ShardCount: func() uint32 { return n.meta.State().Shards },
 	}
 }
 

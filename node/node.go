@@ -139,8 +139,6 @@ type node struct {
 	broker    atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
 	coapTLS   *tls.Config                   // nil without a DTLS certificate
 
-	openedMeta atomic.Pointer[meta.Meta] // for goroutines that start before it
-
 	damage  error                            // what ended the run before this one, nil for the first
 	failed  chan error                       // what ends this one
 	evicted chan struct{}                    // closed if that is its eviction
@@ -371,7 +369,6 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.openedMeta.Store(n.meta)
 	if err := n.openLogin(); err != nil {
 		return n.meta.Close, err
 	}
@@ -410,7 +407,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), RoundMergeDelay: n.cfg.WAL.roundMergeDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
 		Log:       func(group uint32) shard.Log { return shard.CompleteLog(n.log.Group(group)) },
-		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, Confirms: n.alerts.Confirms(),
+		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, HasWebhook: n.alerts.Webhook() != nil,
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
 		OnDamage:    n.onCorruptSnapshot,
@@ -430,7 +427,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.router = route.New(n.identity.Peer(), n.host, n.peers, n.meta)
 	n.router.Fitness = n.fitness
 	earlier.Router = n.router
-	n.router.Joining(n.resizable)
+	n.router.Joining()
 	n.policies = policy.New(n.logger, n.router)
 	n.policies.Refused = n.packetRefused
 	n.openCommands()
@@ -603,12 +600,10 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.sites.Run(ctx) })
 	n.openSiteMonitor()
 	following.Go(func() { n.siteMonitor.Run(ctx) })
-	recorded := n.identity.Level() // the meta group may still be replaying its log
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
 		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Recovered,
 		RoundPeriod: n.cfg.WAL.roundPeriod(), RoundClock: n.roundClock,
-		Level: func() uint32 { return max(recorded, n.meta.State().Feature) },
 
 		RetentionMin: n.retentionMin.Get, FromMetadata: n.sensors.FromMetadata,
 	}, n.router)
@@ -656,7 +651,6 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	n.mapper.StateBytesMax = n.cfg.Node.resources().MemoryBytes / mapperShare
 	cfg.Mailboxes = n.commands
 	cfg.Fencing = n.pubsub
-	cfg.Level = n.mapper.Level
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed
 	cfg.Abilities = n.brokerAbilities()

@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/internal/control/reshard"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/gate"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -38,8 +37,6 @@ func (n *node) resizer() *backend.Resizer {
 func (n *node) resized() bool { return n.meta.State().Resized() }
 
 func (n *node) paused() bool { return n.meta.State().Resize.Paused() }
-
-func (n *node) resizable() bool { return n.meta.State().Feature >= feature.Operations }
 
 // layout is shard.Deps.Layout.
 func (n *node) layout() (count uint32, earlier []uint32) {

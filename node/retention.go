@@ -7,7 +7,6 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/retention"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
@@ -45,15 +44,9 @@ func (n *node) retentionDeps() retention.Deps {
 		return texts[retention.Kind], err
 	}}
 	deps.Spared = func(ctx context.Context) (retention.Spared, error) {
-		if n.meta.State().Feature < feature.Version12 {
-			return retention.Spared{}, nil
-		}
 		return retention.ReadSpared(ctx, n.router)
 	}
 	deps.Outline = func() func(string) store.Outline {
-		if n.meta.State().Feature < feature.Version11 {
-			return nil
-		}
 		return sensor.Outlines(sensor.WithDefaults(n.meta.State().Settings[sensor.Kind].Texts, n.mappingTexts()))
 	}
 	switch {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/pubsub"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -69,9 +68,6 @@ func (n *node) sessionRounds() pubsub.Rounds {
 
 // Delay implements pubsub.Rounds. Messages that miss the middle of a round wait only for its end.
 func (r sessionRounds) Delay(awaited bool) time.Duration {
-	if r.n.meta.State().Feature < feature.Version12 {
-		return 0
-	}
 	period := r.n.cfg.WAL.roundPeriod()
 	sinceMiddle := time.Duration(r.n.roundClock().UnixNano()) + period/2
 	if awaited {

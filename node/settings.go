@@ -42,8 +42,7 @@ func (n *node) openSettings() {
 	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.DeviceTags = &n.deviceTags
 	n.mapper.Samples = &mapping.Samples{}
-	n.mapper.Level = func() uint32 { return max(recorded, n.meta.State().Feature) }
-	n.sensors = sensor.NewRegistry(n.mapper.Level, n.mappingTexts, n.meanings)
+	n.sensors = sensor.NewRegistry(func() uint32 { return max(recorded, n.meta.State().Feature) }, n.mappingTexts, n.meanings)
 	var err error
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
 		n.logger.Warn("node-local token unavailable, accepting only cluster tokens", "err", err)

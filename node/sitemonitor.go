@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/services/serving"
 	"github.com/sluice-iot/sluice/internal/services/sites"
@@ -23,7 +22,7 @@ func (n *node) openSiteMonitor() {
 			site, ok := n.sites.Lookup(id)
 			return lagging || ok && (device == id || site.Devices.Contains(device))
 		},
-		Sweeps: func() bool { return n.meta.IsLeader() && n.meta.State().Feature >= feature.Edge },
+		Sweeps: n.meta.IsLeader,
 	})
 }
 

@@ -26,7 +26,7 @@ func (n *node) openSites() {
 	n.sites.Open(sites.Deps{
 		Node: string(n.identity.Node()), Documents: n.settings, Shards: n.router, Provision: n.provision,
 		Nodes: n.nodes, Peers: n.reachablePeers, IsLeader: n.meta.IsLeader, ShardCount: n.meta.Shards,
-		Level: func() uint32 { return n.meta.State().Feature }, Endpoint: n.siteEndpoint,
+		Endpoint:  n.siteEndpoint,
 		ClusterID: n.identity.ClusterID, History: n.ledHistory, Call: n.router.Call,
 		WatchesInputs: func() bool { return rules.WatchesInputs(n.meta.State().Settings[health.Settings].Texts) },
 		InForce:       n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,

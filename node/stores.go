@@ -13,7 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/repair"
@@ -58,17 +57,13 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 		return stores{Stores: shard.Stores{Shared: agreement.None}, kind: agreement.Nowhere, name: "none", limits: inForce, close: func() error { return nil }}, nil
 	case agreement.InDatabase:
 		pc := databaseConfig(&cfg)
-		pc.Cluster, pc.Admit, pc.Mixed = id.ClusterID, choice.Admit, choice.Mixed
+		pc.Cluster, pc.Admit = id.ClusterID, choice.Admit
 		pc.LimitsInForce = func() (postgres.Limits, bool) {
 			values, known := inForce.Current()
 			return postgres.Limits(values), known
 		}
 		pc.Start = start
 		pc.ShortestRule = shortestRule
-		pc.Upgraded = func() bool { return id.Level() >= feature.Efficiency }
-		pc.BatchesAllowed = func() bool { return id.Level() >= feature.Version11 }
-		pc.MarksAllowed = func() bool { return id.Level() >= feature.Version12 }
-		pc.SeriesListed = func() bool { return id.Level() >= feature.Version13 }
 		if err := access.openDatabase(logger, reg, &cfg, pc, sys); err != nil {
 			return stores{}, err
 		}

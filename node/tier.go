@@ -14,7 +14,6 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/control/tiering"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/shard"
@@ -89,7 +88,7 @@ func (n *node) openTier() {
 		return
 	}
 	t.host.Store(n.host)
-	deps := tiering.Deps{Fleet: n.router, Cluster: n.identity.ClusterID, Level: n.identity.Level, Hold: n.holdTier, CheckRetention: n.checkRetention}
+	deps := tiering.Deps{Fleet: n.router, Cluster: n.identity.ClusterID, Hold: n.holdTier, CheckRetention: n.checkRetention}
 	if t.objects != nil {
 		deps.Bucket = t.objects
 	}
@@ -118,21 +117,10 @@ func (n *node) holdTier(ctx context.Context) error {
 }
 
 // checkRetention implements tiering.Deps.CheckRetention.
-func (n *node) checkRetention(ctx context.Context) error {
+func (n *node) checkRetention(context.Context) error {
 	const key = "store.retention"
 	if limit, known := n.stores.limits.Readings(); !known || limit != n.cfg.Store.Retention {
 		return fmt.Errorf("no object expires while the %s of this node is not in force", key)
-	} else if n.meta.State().Feature >= feature.Version12 {
-		return nil
-	}
-	reports := n.reports(ctx)
-	if 2*len(reports) <= len(n.meta.State().Nodes) {
-		return fmt.Errorf("no object expires until most nodes have confirmed %s", key)
-	}
-	for id := range reports {
-		if reports[id].Settings[key] != n.cfg.Store.Retention.String() {
-			return fmt.Errorf("no object expires while node %s has a different %s", id, key)
-		}
 	}
 	return nil
 }

@@ -135,7 +135,6 @@ func (h *Hub) taken(ctx context.Context, c *session.Connect, r *result, term uin
 		c.Sender.Epoch.Store(got.Epoch)
 	}
 	for _, p := range got.Predecessors {
-		h.terms.proven.Store(true)
 		h.settle(c.Client, p)
 	}
 	if len(got.Predecessors) == 0 && got.Node != "" && got.Node != h.cfg.Self {

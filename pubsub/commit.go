@@ -62,7 +62,7 @@ func (s *stream) send(batch []operation, inRound bool) bool {
 // readClock precedes a batch with a CONNECT by an empty one, if the stream has no reading of the shard's clock.
 func (s *stream) readClock(batch []operation) {
 	hub := s.lane.hub
-	if s.clock.estimate() != 0 || !hub.fences() || time.Since(s.clockRequested) < clockRequestGap {
+	if s.clock.estimate() != 0 || time.Since(s.clockRequested) < clockRequestGap {
 		return
 	}
 	if slices.ContainsFunc(batch, func(op operation) bool { return op.now != nil }) {
@@ -75,17 +75,16 @@ func (s *stream) readClock(batch []operation) {
 // commit sends a batch under one number until its outcome is known.
 func (s *stream) commit(batch []operation, term uint64, inRound bool) ([]session.Answer, error) {
 	hub := s.lane.hub
-	headed := hub.fences()
 	first := time.Now()
 	for pause := laneRetryMin; hub.ctx.Err() == nil; pause = retry.Next(pause, laneRetryMin, laneRetryMax) {
-		response, err := s.attempt(func() []byte { return s.render(batch, term, headed) }, inRound)
+		response, err := s.attempt(func() []byte { return s.render(batch, term) }, inRound)
 		if err != nil {
 			hub.log.Debug("session operations not committed yet", "shard", s.lane.shard, "err", err)
 			retry.Wait(hub.ctx, pause)
 			continue
 		}
 		answers, err := session.DecodeAnswers(response)
-		if err == nil && headed && len(answers) > 0 {
+		if err == nil && len(answers) > 0 {
 			err = answers[0].Status.Err()
 			if time.Since(first) <= clockSampleMax {
 				s.clock = clockSample{wire.NewReader(answers[0].Body).Int(), time.Now()}
@@ -137,7 +136,7 @@ func (s *stream) relay(via string, body []byte) ([]byte, error) {
 
 // render encodes a batch as it is to be sent now. A dropped operation keeps its place, because an earlier attempt under the
 // same number may have been applied.
-func (s *stream) render(batch []operation, term uint64, headed bool) []byte {
+func (s *stream) render(batch []operation, term uint64) []byte {
 	hub := s.lane.hub
 	hub.noticeStall()
 	bodies := make([][]byte, 1, 1+len(batch))
@@ -157,12 +156,8 @@ func (s *stream) render(batch []operation, term uint64, headed bool) []byte {
 		bodies = append(bodies, body)
 		size += len(body) + binary.MaxVarintLen16
 	}
-	if headed {
-		head := session.Head{Stamp: hub.stamp(term), Fenced: fenced, Sent: s.clock.estimate()}
-		bodies[0] = head.Append(make([]byte, 0, 4*framingBytes))
-	} else {
-		bodies = bodies[1:]
-	}
+	head := session.Head{Stamp: hub.stamp(term), Fenced: fenced, Sent: s.clock.estimate()}
+	bodies[0] = head.Append(make([]byte, 0, 4*framingBytes))
 	return session.AppendBatch(make([]byte, 0, size), s.origin, hub.cfg.Epoch, s.seq, bodies)
 }
 

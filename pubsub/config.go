@@ -23,14 +23,6 @@ type Config struct {
 	OutboxBytesMax int
 	// Rounds is nil without common rounds.
 	Rounds Rounds
-	// Features is nil if the other nodes may be of a release without fencing.
-	Features Features
-}
-
-// Features tells the feature level of the cluster.
-type Features interface {
-	// Level does not block.
-	Level() uint32
 }
 
 // Validate returns every problem at once.

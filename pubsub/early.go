@@ -22,7 +22,7 @@ const (
 
 // isEarly reports whether the CONNECT of s has no outcome yet.
 func (h *Hub) isEarly(s *fence.Sender) bool {
-	return s.Confirmed.Load() == 0 && !s.Has(fence.Withdrawn) && h.fences()
+	return s.Confirmed.Load() == 0 && !s.Has(fence.Withdrawn)
 }
 
 // mayBeOvertaken reports whether s was admitted before the response of a shard that may have admitted a later connection.

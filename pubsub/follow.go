@@ -151,9 +151,7 @@ func (h *Hub) lookAfterFollowed(now time.Time) {
 	leaderless := h.findLeaderless(now)
 	h.leaderless.Store(&leaderless)
 	announced, next := h.held.current(), silence{}
-	if !h.fences() {
-		announced = leaderless
-	} else if now.Equal(h.witnessed) && !h.board.trailerHasSpread() { // a node without peers has none to tell
+	if now.Equal(h.witnessed) && !h.board.trailerHasSpread() { // a node without peers has none to tell
 		announced = nil
 	}
 	h.followMu.Lock()

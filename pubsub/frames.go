@@ -51,7 +51,7 @@ func (p *peer) send() {
 
 // owesReport reports whether a frame is due only to tell the peer of missed messages.
 func (p *peer) owesReport() bool {
-	return p.ctx.Err() == nil && !p.missed.empty() && !p.away.Load() && p.hub.fences() && p.hub.routes.leased(p.id, time.Now())
+	return p.ctx.Err() == nil && !p.missed.empty() && !p.away.Load() && p.hub.routes.leased(p.id, time.Now())
 }
 
 // take takes as many messages as fit into a frame, the urgent ones first.
@@ -130,19 +130,17 @@ func (p *peer) render(pieces []piece, term uint64, revoked *fence.Table) (frame 
 		bodies = append(bodies, x.body)
 	}
 	missed = p.missed.take()
-	if p.hub.fences() {
-		stamp := fence.Stamp{Term: p.hub.term(term)}
-		if p.told != revoked {
-			stamp.Revoked = *revoked
-		}
-		bodies[0] = wire.AppendBool(stamp.Append([]byte{pieceStamp}), fenced)
-		epoch := p.epoch.Load()
-		if p.missed.restarted.Swap(false) {
-			epoch = 0
-		}
-		if !missed.empty() {
-			bodies[1] = appendMissed(nil, epoch, missed)
-		}
+	stamp := fence.Stamp{Term: p.hub.term(term)}
+	if p.told != revoked {
+		stamp.Revoked = *revoked
+	}
+	bodies[0] = wire.AppendBool(stamp.Append([]byte{pieceStamp}), fenced)
+	epoch := p.epoch.Load()
+	if p.missed.restarted.Swap(false) {
+		epoch = 0
+	}
+	if !missed.empty() {
+		bodies[1] = appendMissed(nil, epoch, missed)
 	}
 	bodies = slices.DeleteFunc(bodies, func(body []byte) bool { return body == nil })
 	size := frameHeadMax
@@ -166,16 +164,14 @@ func (p *peer) transmit(frame []byte) (response []byte, ok bool) {
 		if connected {
 			seen = time.Now()
 		}
-		if connected || p.hub.fences() {
-			response, err := p.hub.call(p.ctx, p.id, FrameForward, frame)
-			if err == nil && (len(response) == 0 || response[0] == forwardRevoked) {
-				return response, true
-			}
-			if err == nil {
-				seen = time.Now()
-			} else if !connected {
-				pause = unconnectedRetry
-			}
+		response, err := p.hub.call(p.ctx, p.id, FrameForward, frame)
+		if err == nil && (len(response) == 0 || response[0] == forwardRevoked) {
+			return response, true
+		}
+		if err == nil {
+			seen = time.Now()
+		} else if !connected {
+			pause = unconnectedRetry
 		}
 		if !connected && time.Since(seen) > awayAfter {
 			p.away.Store(true)

@@ -169,9 +169,6 @@ func (h *Hub) Flush(ctx context.Context) error {
 // Leave tells the peers that this process has sent all its telemetry, so that its end interrupts no subscriber. It follows a
 // successful Flush.
 func (h *Hub) Leave(ctx context.Context) {
-	if !h.fences() {
-		return
-	}
 	peers := h.knownPeers()
 	told := make(chan struct{}, len(peers))
 	expected := 0
@@ -277,7 +274,7 @@ func (h *Hub) lookAfterPeers(now time.Time) {
 		h.leaderless.Store(nil)
 	}
 	h.beaten.Store(int64(h.elapsed()))
-	if len(h.knownPeers()) > 0 && now.Sub(h.witnessed) > absenceMax && h.fences() && !h.leadsAny() {
+	if len(h.knownPeers()) > 0 && now.Sub(h.witnessed) > absenceMax && !h.leadsAny() {
 		h.witnessed = now.Add(-beat)
 		h.learnRevoked(h.terms.number.Load())
 	}

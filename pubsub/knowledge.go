@@ -27,15 +27,12 @@ func (h *Hub) know() *knowledge {
 		return k
 	}
 	k := &knowledge{until: now + beat/2} // a lease that ends meanwhile has leaseMargin behind it
-	fencing := h.fences()
-	k.informed, k.lapsed = h.routes.informed(h.shards.Count(), time.Now(), func(id telemetry.ShardID) bool {
-		return !fencing || h.isLeaderless(id)
-	})
+	k.informed, k.lapsed = h.routes.informed(h.shards.Count(), time.Now(), h.isLeaderless)
 	if !k.informed {
 		return k
 	}
 	for id, p := range h.knownPeers() {
-		if fencing && p.apart.Load() && !h.routes.leased(id, time.Now()) {
+		if p.apart.Load() && !h.routes.leased(id, time.Now()) {
 			k.absent = append(k.absent, p)
 		}
 	}
@@ -110,9 +107,6 @@ func (h *Hub) isLeaderless(id telemetry.ShardID) bool {
 // tell, and finds none.
 func (h *Hub) findLeaderless(now time.Time) silence {
 	silent := h.routes.silent(now)
-	if !h.fences() {
-		return silent
-	}
 	var latest time.Time // of the views
 	for _, p := range h.knownPeers() {
 		v := p.currentView()

@@ -223,7 +223,7 @@ type losses struct {
 
 // reportLoss asks a shard for the affected sessions, as soon as it has a leader again.
 func (h *Hub) reportLoss(id telemetry.ShardID, node string) {
-	if !h.fences() || uint32(id) >= h.shards.Count() {
+	if uint32(id) >= h.shards.Count() {
 		return
 	}
 	h.losses.mu.Lock()

@@ -13,7 +13,7 @@ type news struct {
 	sources []sourceNews
 	seen    []telemetry.ShardID // whose leaders the peer hears
 
-	// The trailer exists from feature level 22.
+	// The trailer.
 	epoch    uint64 // of the peer's process; 0 without a trailer
 	revoked  fence.Table
 	holdings []telemetry.ShardID
@@ -29,9 +29,6 @@ type sourceNews struct {
 }
 
 func (h *Hub) appendTrailer(dst []byte) []byte {
-	if !h.fences() {
-		return dst
-	}
 	dst = h.terms.revoked.Load().Append(wire.AppendUint(dst, h.cfg.Epoch))
 	return appendReached(dst, h.holdings())
 }

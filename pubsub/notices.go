@@ -283,8 +283,7 @@ func (h *Hub) lookAfterNotices() {
 	}
 }
 
-// tellDelivered says how far the notices of shards have arrived. Below their feature level there is nothing to say, so
-// nodes of a release without notices hear nothing.
+// tellDelivered says how far the notices of shards have arrived.
 func (h *Hub) tellDelivered(boxes []*noticeBox, peers ...*peer) {
 	var marks []byte
 	n := uint64(0)

@@ -173,7 +173,6 @@ const (
 	pieceNotice    = 3 // of a shard, for whoever has subscribed
 	pieceDelivered = 4 // up to which number the notices of shards have arrived everywhere
 
-	// These exist from feature level 22.
 	pieceStamp     = 5 // the term of the frame, and revocations; always the first piece
 	pieceMissed    = 6 // messages that the receiver's clients may have missed
 	pieceInterrupt = 7 // a connection that has to be closed

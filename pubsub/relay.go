@@ -70,7 +70,7 @@ func (h *Hub) relayAmong(accept func(p *peer, v *view) bool) (relay string) {
 
 // relayTo returns the relay for a peer, or "" if none is needed or available.
 func (h *Hub) relayTo(id string) string {
-	if !h.fences() || h.hears(id) || h.peer(id) == nil {
+	if h.hears(id) || h.peer(id) == nil {
 		return ""
 	}
 	return h.relayAmong(func(p *peer, _ *view) bool { return p.id != id })
@@ -78,7 +78,7 @@ func (h *Hub) relayTo(id string) string {
 
 // relayToShard returns a peer that hears the leader of a shard, or "" if this node hears it too.
 func (h *Hub) relayToShard(id telemetry.ShardID) string {
-	if !h.fences() || h.routes.hearsLeader(id, time.Now()) {
+	if h.routes.hearsLeader(id, time.Now()) {
 		return ""
 	}
 	return h.relayAmong(func(_ *peer, v *view) bool { return slices.Contains(v.seen, id) })
@@ -86,9 +86,6 @@ func (h *Hub) relayToShard(id telemetry.ShardID) string {
 
 // call is Net.Call with a second attempt through a relay while the peer does not respond directly.
 func (h *Hub) call(ctx context.Context, id string, frame int, body []byte) ([]byte, error) {
-	if !h.fences() {
-		return h.net.Call(ctx, id, frame, body)
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	relayed := make(chan attempt, 1)

@@ -80,7 +80,7 @@ func (all *senders) find(ref session.Ref) *fence.Sender {
 func (h *Hub) reportDisconnect(ref session.Ref, body []byte) {
 	h.senders.mu.Lock()
 	defer h.senders.mu.Unlock() // so that Finish submits afterwards
-	if s := h.senders.find(ref); s != nil && h.fences() {
+	if s := h.senders.find(ref); s != nil {
 		s.Set(fence.Unsettled)
 		body = session.MarkUnsettled(body)
 	}
@@ -236,7 +236,7 @@ func (h *Hub) noticeStall() bool {
 	if stalled <= stallMax {
 		return false
 	}
-	if stalled > absenceMax && h.fences() {
+	if stalled > absenceMax {
 		h.learnRevoked(h.terms.number.Load())
 	}
 	h.leadMu.Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// The further requests of FrameKick, by their first byte, from feature level 22.
+// The further requests of FrameKick, by their first byte.
 const (
 	kickSettle   = 2 // close a connection, and report whether its operations have an outcome
 	kickProgress = 3 // report how far the bulk stream of a shard has got

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/mutate"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -33,17 +32,11 @@ type terms struct {
 	number     atomic.Uint64
 	began      atomic.Int64 // of the term, since the hub was made
 	revoked    atomic.Pointer[fence.Table]
-	proven     atomic.Bool // a shard has shown the feature level before this node has heard of it
 
 	mu        sync.Mutex
 	required  fence.Table   // revocations that connections of this node depend on
 	unsent    fence.Table   // those of them that some shard may lack
 	confirmed chan struct{} // closed at the next response to a confirmation; nil while nothing waits
-}
-
-// fences reports whether all nodes understand terms, relays and reports of missed messages.
-func (h *Hub) fences() bool {
-	return h.cfg.Features != nil && h.cfg.Features.Level() >= feature.Version13 || h.terms.proven.Load()
 }
 
 func (h *Hub) term(number uint64) fence.Term {
@@ -238,7 +231,7 @@ func (h *Hub) confirm(s *fence.Sender, term uint64) {
 // Guard calls serve with a context whose requests to shards are fenced for s, and again if the term was revoked meanwhile.
 // The caller has begun an operation of s.
 func (h *Hub) Guard(ctx context.Context, s *fence.Sender, serve func(context.Context) error) error {
-	if !h.fences() || mutate.On(mutate.UnfencedRequest) {
+	if mutate.On(mutate.UnfencedRequest) {
 		return serve(ctx)
 	}
 	if err := h.awaitTakeover(ctx, s); err != nil {

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -246,18 +245,13 @@ func TestCorrectionsInADatabaseThatFailsOver(t *testing.T) {
 	x.check()
 }
 
-func TestRangeDeletionNeedsItsFeatureLevelAndHasOneEffect(t *testing.T) {
+func TestRangeDeletionHasOneEffect(t *testing.T) {
 	t.Parallel()
 	c := makeTestCluster(t, 1, 1)
-	c.feature.Store(feature.Operations)
 	c.start()
 	p, router := c.publisher(0), c.nodes[0].router
 	p.publish(1)
 	d := telemetry.RangeDeletion{Device: p.device, Sensor: "temperature", From: math.MinInt64, To: math.MaxInt64}
-	if _, err := router.DeleteReadings(t.Context(), device.ID{}, d); !errors.Is(err, rpc.ErrVersion) {
-		t.Fatalf("below the feature level: %v", err)
-	}
-	c.feature.Store(feature.Latest)
 	p.acked = 0
 	for range 2 { // the first import repeats the deleted readings
 		if _, err := router.DeleteReadings(t.Context(), device.ID{1}, d); err != nil {

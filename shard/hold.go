@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/device/jobs"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/device/shadow"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // firstClaimTimeout is how long devices wait after a restart of the cluster for a database that could reveal a rollback.
@@ -26,11 +25,6 @@ type holdWatch struct {
 	after    time.Time // of the next attempt; owned by lead
 }
 
-// hasHolds reports whether the cluster holds the past back after a rollback.
-func (s *Shard) hasHolds() bool {
-	return s.hold.rolledBack != nil && s.feature != nil && s.feature() >= feature.Version12
-}
-
 // noteLeader is called in each tick. A rollback restarts all replicas, so the first leader after it is the one that checks.
 func (s *Shard) noteLeader() {
 	if leader := s.raft.Leader(); leader != "" && leader != s.self {
@@ -43,7 +37,7 @@ func (s *Shard) awaitsHold(kind device.Kind) bool {
 	if kind != commands.Kind && kind != jobs.Kind && kind != shadow.Kind && kind != session.Kind {
 		return false
 	}
-	if !s.hasHolds() || s.hold.compared.Load() {
+	if s.hold.rolledBack == nil || s.hold.compared.Load() {
 		return false
 	}
 	return s.claims.store != nil || holdOf(s.copier.state()).Before() != 0
@@ -51,7 +45,7 @@ func (s *Shard) awaitsHold(kind device.Kind) bool {
 
 // checkRollback reports a rollback that the database has revealed. The cluster then begins a hold.
 func (s *Shard) checkRollback(ctx context.Context, now time.Time) {
-	if !s.hasHolds() || now.Before(s.hold.after) {
+	if s.hold.rolledBack == nil || now.Before(s.hold.after) {
 		return
 	}
 	if !s.hold.compared.Load() {

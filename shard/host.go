@@ -53,7 +53,7 @@ type HostConfig struct {
 	// MergeDelay is how long a leader collects the blocks of different nodes for one entry; longer under
 	// overload. With 0, every block is an entry.
 	MergeDelay time.Duration
-	// RoundMergeDelay replaces MergeDelay from feature level 20 if the nodes send their blocks in common rounds. Other blocks
+	// RoundMergeDelay replaces MergeDelay if the nodes send their blocks in common rounds. Other blocks
 	// then never wait. 0 means that there are no such rounds.
 	RoundMergeDelay time.Duration
 	// ReplayTime is how long the node should need at most to replay its logs after a crash. With 0, only the
@@ -124,9 +124,8 @@ type Deps struct {
 	// Relay takes the parts of alert groups that a shard led here has to tell, again and again until their groups have
 	// them; must not block.
 	Relay func([]anomalies.Part)
-	// Confirms says that events given to Emit are confirmed by Host.Confirm. The next
-	// leader of a shard emits again what is not confirmed.
-	Confirms bool
+	// HasWebhook keeps the events in the outbox of a shard until its alert log takes them for alerts.webhook.
+	HasWebhook bool
 	// Ask puts a question to a peer's Host and waits for the answer of Host.Answer.
 	Ask func(ctx context.Context, peer string, group uint32, question []byte) ([]byte, error)
 	// Sessions acts on the sessions of shards led here; nil is nobody.
@@ -269,7 +268,7 @@ func OpenHost(logger *slog.Logger, reg prometheus.Registerer, cfg HostConfig, de
 	}
 	h.chunks = tail.NewCache()
 	h.follower, h.merges = h.newFollower(), newMergeTimer(cfg.MergeDelay)
-	h.merges.expectRounds(cfg.RoundMergeDelay, deps.Feature)
+	h.merges.expectRounds(cfg.RoundMergeDelay)
 	h.groups = raftgroup.New(logger, raftgroup.Config{
 		Self: cfg.Self, ElectionTimeout: electionTimeout, Patience: patience, GateMax: cfg.Limits.Gate, Scrub: cfg.Scrub,
 	}, raftgroup.Deps{
@@ -413,7 +412,7 @@ func (h *Host) open(r Replica) error {
 	hs.place.Store(&r)
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
-		emit: h.deps.Emit, parts: h.deps.Relay, confirms: h.deps.Confirms, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
+		emit: h.deps.Emit, parts: h.deps.Relay, hasWebhook: h.deps.HasWebhook, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
 		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, memoryQuota: h.deps.MemoryQuota, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
 		earlier: h.deps.Earlier, resizer: ability.Of(h.deps.Resizer, h.deps.Sessions), layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})

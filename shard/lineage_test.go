@@ -13,7 +13,6 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -41,11 +40,10 @@ func (n *testNode) startFrom(dir string) (before string) {
 	return before
 }
 
-func newLineageCluster(t *testing.T, level uint32) (*testCluster, *pgtest.Server, string) {
+func newLineageCluster(t *testing.T) (*testCluster, *pgtest.Server, string) {
 	s := pgtest.Start(t, pgtest.Options{FromTemplate: true})
 	url := s.Database(t)
 	c := makeTestCluster(t, 1, 1)
-	c.feature.Store(level)
 	c.flush.Interval, c.database = 50*time.Millisecond, func(*testNode) string { return url }
 	c.start()
 	return c, s, url
@@ -63,44 +61,39 @@ func (c *testCluster) awaitAlarm(text string) {
 
 func TestRolledBackLogStoresNewAndResentReadingsOnce(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{feature.Lineage, feature.Operations} {
-		t.Run(fmt.Sprintf("level %d", level), func(t *testing.T) {
-			t.Parallel()
-			c, _, url := newLineageCluster(t, level)
-			n, a := c.nodes[0], c.publisher(0)
-			a.publish(3)
-			snapshot, resent := n.diskSnapshot(), *a
-			a.publish(30)
-			c.flushed(0)
-			n.startFrom(snapshot)
+	c, _, url := newLineageCluster(t)
+	n, a := c.nodes[0], c.publisher(0)
+	a.publish(3)
+	snapshot, resent := n.diskSnapshot(), *a
+	a.publish(30)
+	c.flushed(0)
+	n.startFrom(snapshot)
 
-			resent.publish(3) // the device sends its buffer again
-			b := resent.another("b")
-			b.publish(6)
-			b.check(n)
-			c.flushed(0)
-			a.once(url)
-			b.once(url)
-			a.check(n)
+	resent.publish(3) // the device sends its buffer again
+	b := resent.another("b")
+	b.publish(6)
+	b.check(n)
+	c.flushed(0)
+	a.once(url)
+	b.once(url)
+	a.check(n)
 
-			n.startFrom(n.dir) // the alarm outlasts the leader
-			c.awaitAlarm("was rolled back")
-			if err := n.router.AcceptLoss(t.Context(), 0); err != nil {
-				t.Fatal(err)
-			}
-			n.startFrom(n.dir)
-			b.check(n)
-			if err := n.router.AcceptLoss(t.Context(), 0); !errors.Is(err, device.ErrNotFound) {
-				t.Errorf("the accepted loss is back: %v", err)
-			}
-		})
+	n.startFrom(n.dir) // the alarm outlasts the leader
+	c.awaitAlarm("was rolled back")
+	if err := n.router.AcceptLoss(t.Context(), 0); err != nil {
+		t.Fatal(err)
+	}
+	n.startFrom(n.dir)
+	b.check(n)
+	if err := n.router.AcceptLoss(t.Context(), 0); !errors.Is(err, device.ErrNotFound) {
+		t.Errorf("the accepted loss is back: %v", err)
 	}
 }
 
 // The indexes alone say nothing here: when the database is back, the log has passed its watermark.
 func TestRollbackDuringAnOutageIsDetectedAfterTheLogHasGrown(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Latest)
+	c, s, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	snapshot, b := n.diskSnapshot(), a.another("b")
@@ -124,22 +117,11 @@ func TestRollbackDuringAnOutageIsDetectedAfterTheLogHasGrown(t *testing.T) {
 
 func TestDatabaseFromTheAbandonedHistoryIsRefilledFromTheFork(t *testing.T) {
 	t.Parallel()
-	for name, level := range map[string]uint32{"common timeline": feature.Latest, "no common timeline": feature.Operations} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			testRefillFromTheFork(t, level)
-		})
-	}
-}
-
-// testRefillFromTheFork rolls back to a disk snapshot that was taken at a feature level.
-func testRefillFromTheFork(t *testing.T, level uint32) {
-	c, s, url := newLineageCluster(t, level)
+	c, s, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	c.flushed(0)
 	snapshot, b := n.diskSnapshot(), a.another("b")
-	c.feature.Store(feature.Latest)
 	a.publish(8)
 	c.flushed(0)
 	if err := s.Save(); err != nil {
@@ -161,7 +143,7 @@ func testRefillFromTheFork(t *testing.T, level uint32) {
 
 func TestFailoverThatLosesTheRowsOfAnAbandonedHistoryIsAnAlarm(t *testing.T) {
 	t.Parallel()
-	c, s, _ := newLineageCluster(t, feature.Latest)
+	c, s, _ := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	c.flushed(0)
@@ -182,7 +164,7 @@ func TestFailoverThatLosesTheRowsOfAnAbandonedHistoryIsAnAlarm(t *testing.T) {
 
 func TestDisksThatAreRolledForwardAgainLoseNoRows(t *testing.T) {
 	t.Parallel()
-	c, _, url := newLineageCluster(t, feature.Lineage)
+	c, _, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	snapshot, b := n.diskSnapshot(), a.another("b")
@@ -205,7 +187,7 @@ func TestDisksThatAreRolledForwardAgainLoseNoRows(t *testing.T) {
 
 func TestTwoCopiesOfAClusterOnOneDatabaseBothStoreTheirRows(t *testing.T) {
 	t.Parallel()
-	c, _, url := newLineageCluster(t, feature.Latest)
+	c, _, url := newLineageCluster(t)
 	a := c.publisher(0)
 	a.publish(2)
 	clone := makeTestCluster(t, 1, 1)
@@ -226,7 +208,7 @@ func TestTwoCopiesOfAClusterOnOneDatabaseBothStoreTheirRows(t *testing.T) {
 
 func TestDeletionAfterARollbackRemovesTheRowsOfTheAbandonedHistory(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Latest)
+	c, s, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(1)
 	c.flushed(0)
@@ -265,7 +247,7 @@ func TestDeletionAfterARollbackRemovesTheRowsOfTheAbandonedHistory(t *testing.T)
 
 func TestReplayOfADeadLetterStoresAResentReadingOnce(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Latest)
+	c, s, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(1)
 	c.flushed(0)
@@ -285,14 +267,11 @@ func TestReplayOfADeadLetterStoresAResentReadingOnce(t *testing.T) {
 	a.once(url)
 }
 
-func TestElectionsAndUpgradeUnderLoadAreNoDivergence(t *testing.T) {
+func TestElectionsUnderLoadAreNoDivergence(t *testing.T) {
 	t.Parallel()
 	c, _, url := newDatabaseCluster(t, 3, 1)
 	p := c.publisher(0)
 	for round := range 10 {
-		if round == 3 {
-			c.feature.Store(feature.Lineage)
-		}
 		p.publish(4)
 		if l := c.awaitLeader(0); round%3 == 2 {
 			l.startFrom(l.dir)
@@ -321,7 +300,6 @@ func TestElectionsAndUpgradeUnderLoadAreNoDivergence(t *testing.T) {
 func TestDivergedReplicaIsRebuiltAndItsRowsAreKept(t *testing.T) {
 	t.Parallel()
 	c := makeTestCluster(t, 3, 1)
-	c.feature.Store(feature.Lineage)
 	c.start()
 	odd, lagging, amnesic := c.nodes[0], c.nodes[1], c.nodes[2]
 	a := c.publisher(0)
@@ -360,7 +338,6 @@ func TestDivergedReplicaIsRebuiltAndItsRowsAreKept(t *testing.T) {
 func TestReplicaWithFilesOfAnAbandonedHistoryIsRebuilt(t *testing.T) {
 	t.Parallel()
 	c := makeTestCluster(t, 3, 1)
-	c.feature.Store(feature.Lineage)
 	c.start()
 	odd, a := c.nodes[0], c.publisher(0)
 	a.publish(1)
@@ -392,7 +369,7 @@ func TestReplicaWithFilesOfAnAbandonedHistoryIsRebuilt(t *testing.T) {
 
 func TestQueriesNeedNoWriteAfterAnElection(t *testing.T) {
 	t.Parallel()
-	c, s, url := newLineageCluster(t, feature.Latest)
+	c, s, url := newLineageCluster(t)
 	n, a := c.nodes[0], c.publisher(0)
 	a.publish(2)
 	c.flushed(0)

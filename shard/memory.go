@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -42,7 +41,7 @@ type memoryControl struct {
 // useMemory adjusts the budget to the free memory of the replicas, and frees unused state.
 func (s *Shard) useMemory(ctx context.Context, now time.Time) {
 	c := &s.memory
-	if c.room == nil || s.feature == nil || s.feature() < feature.Safeguards {
+	if c.room == nil {
 		return
 	}
 	if term := s.Leading(); c.term != term {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -37,7 +36,7 @@ type blockBatch struct {
 
 // collect takes a proposal if it is a block that may be merged, or that must stay behind such blocks.
 func (s *Shard) collect(p proposal) bool {
-	if s.merges == nil || machine.Kind(p.data) != machine.EntryBlock || s.feature == nil || s.feature() < feature.MergedBlocks {
+	if s.merges == nil || machine.Kind(p.data) != machine.EntryBlock {
 		return false
 	}
 	h, err := block.ParseHeader(p.data)

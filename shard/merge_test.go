@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -19,25 +18,24 @@ import (
 // and "-" is a long pause.
 func TestLeaderMergesBlocksOnlyWhereItPays(t *testing.T) {
 	for _, c := range []struct {
-		level        uint32
+		roundDelay   time.Duration
 		script, want string
 	}{
-		{feature.MergedBlocks, "a1 a2 a3", "a1 a2 a3"},
-		{feature.MergedBlocks, "a1 - b1 - c1", "a1 b1 c1"},
-		{feature.MergedBlocks, "a1 b1 c1 a2", "a1"},
-		{feature.MergedBlocks, "a1 b1 c1 a2 -", "a1 b1+c1+a2"},
-		{feature.MergedBlocks, "a1 b1 c1 b2 c2 -", "a1 b1+c1 b2+c2"},
-		{feature.MergedBlocks, "a1 b1 c1 b2!", "a1 b1+c1 b2"},
-		{feature.MergedBlocks, "a1 b1 c1! -", "a1 c1 b1"},
-		{feature.MergedBlocks - 1, "a1 b1 c1", "a1 b1 c1"},
-		{feature.Version11, "a1* b1* c1*", ""},
-		{feature.Version11, "a1* b1* c1* -", "a1+b1+c1"},
-		{feature.Version11, "a1 b1 c1", "a1 b1 c1"},
-		{feature.Version11, "a1* b1* c1 a2", "c1 a1+b1 a2"},
+		{0, "a1 a2 a3", "a1 a2 a3"},
+		{0, "a1 - b1 - c1", "a1 b1 c1"},
+		{0, "a1 b1 c1 a2", "a1"},
+		{0, "a1 b1 c1 a2 -", "a1 b1+c1+a2"},
+		{0, "a1 b1 c1 b2 c2 -", "a1 b1+c1 b2+c2"},
+		{0, "a1 b1 c1 b2!", "a1 b1+c1 b2"},
+		{0, "a1 b1 c1! -", "a1 c1 b1"},
+		{time.Millisecond, "a1* b1* c1*", ""},
+		{time.Millisecond, "a1* b1* c1* -", "a1+b1+c1"},
+		{time.Millisecond, "a1 b1 c1", "a1 b1 c1"},
+		{time.Millisecond, "a1* b1* c1 a2", "c1 a1+b1 a2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &Shard{ctx: t.Context(), proposals: make(chan proposal, 16), merges: newMergeTimer(time.Millisecond), feature: func() uint32 { return c.level }}
-			s.merges.expectRounds(time.Millisecond, s.feature)
+			s := &Shard{ctx: t.Context(), proposals: make(chan proposal, 16), merges: newMergeTimer(time.Millisecond)}
+			s.merges.expectRounds(c.roundDelay)
 			for word := range strings.FieldsSeq(c.script) {
 				if word == "-" {
 					time.Sleep(time.Second)
@@ -54,7 +52,7 @@ func TestLeaderMergesBlocksOnlyWhereItPays(t *testing.T) {
 				entries = append(entries, describeEntry(t, <-s.proposals))
 			}
 			if got := strings.Join(entries, " "); got != c.want {
-				t.Errorf("level %d, %s: entries %q, want %q", c.level, c.script, got, c.want)
+				t.Errorf("round delay %v, %s: entries %q, want %q", c.roundDelay, c.script, got, c.want)
 			}
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
@@ -35,7 +34,6 @@ type mergeTimer struct {
 	queueing  atomic.Int64 // mean, ns; written under mu
 
 	roundDelay time.Duration // see HostConfig.RoundMergeDelay
-	level      func() uint32
 
 	mu       sync.Mutex
 	observed time.Time
@@ -53,15 +51,15 @@ func newMergeTimer(delay time.Duration) *mergeTimer {
 }
 
 // expectRounds must precede any other use of t, which may be nil.
-func (t *mergeTimer) expectRounds(delay time.Duration, level func() uint32) {
-	if t != nil && level != nil {
-		t.roundDelay, t.level = delay, level
+func (t *mergeTimer) expectRounds(delay time.Duration) {
+	if t != nil {
+		t.roundDelay = delay
 	}
 }
 
 // commonRounds reports whether the blocks of all nodes arrive together.
 func (t *mergeTimer) commonRounds() bool {
-	return t.roundDelay > 0 && t.level() >= feature.Version11
+	return t.roundDelay > 0
 }
 
 // idleDelay is the delay while commits do not queue.

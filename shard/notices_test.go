@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -18,12 +17,8 @@ func (e *endsHeard) NoticesEnded(_ telemetry.ShardID, index uint64) {
 }
 
 func TestALeaderTellsOnceATermWhichNoticesAreOfThePast(t *testing.T) {
-	heard, level := &endsHeard{}, uint32(feature.Management-1)
-	s := &Shard{sessions: heard, replayTo: 10, feature: func() uint32 { return level }}
-	if s.endNotices(2); len(heard.indexes) > 0 {
-		t.Fatal("told to nodes that cannot read it")
-	}
-	level++
+	heard := &endsHeard{}
+	s := &Shard{sessions: heard, replayTo: 10}
 	s.endNotices(2)
 	s.snapIndex.Store(30)
 	s.endNotices(2)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (
@@ -80,15 +79,13 @@ func bunched(debts []replayDebt, patience time.Duration) bool {
 
 // boundReplay takes snapshots until HostConfig.ReplayTime is met, or the next snapshotCheck is due.
 func (h *Host) boundReplay(ctx context.Context) {
-	// Below that level, snapshots are slow and shorten the time for which a database can be refilled.
-	enabled := h.cfg.ReplayTime > 0 && h.deps.Feature != nil && h.deps.Feature() >= feature.FastSnapshots
 	all, cores, began := h.all(), runtime.GOMAXPROCS(0), time.Now()
 	debts := make([]replayDebt, len(all))
 	for i, s := range all {
 		debts[i] = s.replayDebt()
 	}
 	h.metrics.replay.Set(replayTime(debts, cores).Seconds())
-	for enabled && ctx.Err() == nil && time.Since(began) < snapshotCheck {
+	for h.cfg.ReplayTime > 0 && ctx.Err() == nil && time.Since(began) < snapshotCheck {
 		i := nextSnapshot(debts, cores, h.cfg.ReplayTime, h.Load())
 		if i < 0 {
 			return

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func TestReplayTimeAndSnapshotOverheadAreBoundedAtAnyUptime(t *testing.T) {
@@ -56,7 +55,7 @@ func TestNextSnapshot(t *testing.T) {
 
 func TestDatabaseIsRefilledFromBeforeTheSnapshotAfterARestart(t *testing.T) {
 	t.Parallel()
-	c, server, url := newLineageCluster(t, feature.FastSnapshots)
+	c, server, url := newLineageCluster(t)
 	n, p := c.nodes[0], c.publisher(0)
 	p.publish(3)
 	c.flushed(0)

@@ -2,7 +2,7 @@ package shard
 
 import "github.com/sluice-iot/sluice/device"
 
-// roundRequestPrefix precedes a request of a common round on its way to the leader, from feature level 21. It never enters the log.
+// roundRequestPrefix precedes a request of a common round on its way to the leader. It never enters the log.
 const roundRequestPrefix = 0x03
 
 // RoundRequest marks a request that other nodes are sending too. The leader appends them together, so that they share a sync.

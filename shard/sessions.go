@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -68,9 +67,9 @@ func (s *Shard) notify(list []session.Notice) {
 }
 
 // endNotices tells, as the leader, which notices are of the past. After a stop of all nodes nobody else knows, and a replica
-// that catches up on the log would take them for new. Nodes below the feature level could not read it.
+// that catches up on the log would take them for new.
 func (s *Shard) endNotices(term uint64) {
-	if term == 0 || s.noticesEnded == term || s.feature == nil || s.feature() < feature.Management {
+	if term == 0 || s.noticesEnded == term {
 		return
 	}
 	s.noticesEnded = term

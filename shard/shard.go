@@ -136,11 +136,9 @@ type Shard struct {
 	ahead      atomic.Uint64                  // see ahead.go
 	resigned   bool                           // because of that; owned by compareMembers
 
-	relay       relay
-	parts       func([]anomalies.Part)
-	confirms    bool          // somebody calls Host.Confirm
-	confirmed   atomic.Uint64 // index up to which events were delivered
-	confirmSeen time.Time     // owned by lead
+	parts         func([]anomalies.Part)
+	hasWebhook    bool      // see Deps
+	outboxChecked time.Time // owned by lead
 
 	sessions  Sessions  // and what the lead loop knows of them
 	announced uint64    // term for which Lead was called
@@ -218,20 +216,20 @@ func (l Limits) withDefaults() Limits {
 
 // replicaDeps is what a shard is given.
 type replicaDeps struct {
-	log      Log
-	stores   Stores
-	det      *anomaly.Detector
-	emit     func([]anomalies.Event)
-	parts    func([]anomalies.Part)
-	confirms bool
-	onLead   func(*Shard)
-	flushes  *flush.Node
-	chunks   *tail.Cache
-	pressure *pressure
-	turns    *turns
-	merges   *mergeTimer
-	groups   *raftgroup.Runtime
-	spec     raftgroup.Spec // what the host knows of it
+	log        Log
+	stores     Stores
+	det        *anomaly.Detector
+	emit       func([]anomalies.Event)
+	parts      func([]anomalies.Part)
+	hasWebhook bool
+	onLead     func(*Shard)
+	flushes    *flush.Node
+	chunks     *tail.Cache
+	pressure   *pressure
+	turns      *turns
+	merges     *mergeTimer
+	groups     *raftgroup.Runtime
+	spec       raftgroup.Spec // what the host knows of it
 
 	sessions Sessions
 	leading  func(telemetry.ShardID)
@@ -262,7 +260,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		waiting:   make(chan inFlight, proposalsMax),
 		embedded:  deps.stores.Local != nil, retain: cfg.retain.withDefaults(), pressure: deps.pressure,
 		trace: deps.trace, paused: deps.paused, urge: make(chan struct{}, 1),
-		confirms: deps.confirms, parts: deps.parts, merges: deps.merges,
+		hasWebhook: deps.hasWebhook, parts: deps.parts, merges: deps.merges,
 		onLead: deps.onLead, leading: deps.leading, sessions: deps.sessions, feature: deps.feature, health: healthWatch{rules: deps.rules},
 	}
 	var running atomic.Pointer[raftgroup.Replica] // raft applies entries before Open returns
@@ -294,13 +292,8 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.memory.room = deps.memoryRoom
 	s.memory.quota = deps.memoryQuota
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
-	s.relay.emit, s.relay.outbox = deps.emit, func(upTo uint64) (events []anomalies.Event) {
-		s.machine.Anomalies(func(a *anomalies.State) { events = a.Unconfirmed(upTo) })
-		return events
-	}
 	s.fsm.restored = func(index uint64) {
 		s.snapIndex.Store(index)
-		s.relay.passed.Store(index)
 		s.flush.Wake() // a snapshot may bring ranges that are decided already
 	}
 	s.fsm.applied = func(term uint64, events []anomalies.Event, effects session.Effects) {
@@ -308,12 +301,11 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		defer s.notify(effects.Notices) // behind what the entries have queued
 		r := running.Load()
 		if r == nil || len(events) == 0 && effects.Empty() || r.State() != raft.Leader {
-			s.relay.live(0, events)
 			return
 		}
 		if len(events) > 0 {
 			m.emitted(events)
-			s.relay.live(r.CurrentTerm(), events)
+			deps.emit(events)
 		}
 		if term < r.CurrentTerm() { // committed by an earlier leader, perhaps
 			effects.DropUnnumbered()
@@ -439,7 +431,8 @@ func (s *Shard) leaderTick(ctx context.Context, now time.Time) {
 		s.tellTime(ctx, now)
 	}
 	s.watchHealth(ctx, now)
-	s.relayOutbox(ctx, now)
+	s.relayParts()
+	s.trimOutbox(ctx, now)
 	s.sessionTick(ctx, now)
 	if s.leading != nil {
 		s.leading(s.id)

@@ -8,16 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 
-// timeline returns the timeline of this replica's leadership in a term, and begins it if necessary. It is zero below the
-// feature level that has timelines.
+// timeline returns the timeline of this replica's leadership in a term, and begins it if necessary.
 func (s *Shard) timeline(ctx context.Context, term uint64) (lineage.Timeline, error) {
 	t := s.machine.Timeline()
-	if t.Term == term || t.ID == 0 && (s.feature == nil || s.feature() < feature.Lineage) {
+	if t.Term == term {
 		return t, nil
 	}
 	if _, err := s.Call(ctx, machine.TimelineEntry(rand.Uint64(), s.clock.Micros(time.Now()))); err != nil {

@@ -17,31 +17,20 @@ type Config struct {
 	SeverityMin float64
 	// Timeout of one attempt. Default 10 s.
 	Timeout time.Duration
-	// Attempts until an event is a dead letter. Default 0: as many as fit into Keep.
+	// Attempts until an event is a dead letter. Default 0: as many as fit into a day.
 	Attempts int
-	// Keep is how long events wait at most for a receiver that does not take them.
-	// Default 24 h.
-	Keep time.Duration
 	// DeadLetters is the file to which events go that nobody took, a line of JSON
 	// each. It is closed to further ones at 64 MiB; they are counted and logged.
 	DeadLetters string
 	// Keyring encrypts these lines, see DecryptDeadLetters; nil leaves them plain.
 	Keyring *atrest.Keyring
-
-	// Pause before the second attempt; doubled from attempt to attempt. Default 1 s.
-	Pause time.Duration
 }
 
 const (
-	queueMax        = 16 * 1024 // events that wait, of about 1 KiB: four hours of one a second
-	deadMax         = 4096      // and that wait to be written as dead letters, because these are too many
 	timeoutUsual    = 10 * time.Second
 	attemptsMax     = 100
 	keepUsual       = 24 * time.Hour
-	retryAfterMax   = 6 * time.Hour   // of Keep's day, so that several attempts remain
-	lateAfter       = 5 * time.Minute // a restart of the receiver is no alarm
-	pauseUsual      = time.Second
-	pauseMax        = 60 * time.Second
+	retryAfterMax   = 6 * time.Hour // of the day of retries, so that several attempts remain
 	deadBytesMax    = 64 << 20
 	secretBytesMin  = 16
 	answerBytesMax  = 4 << 10 // of an answer are read, so that the connection can be used again
@@ -60,8 +49,8 @@ func (c *Config) Validate() error {
 	if !(c.SeverityMin >= 0 && c.SeverityMin <= severityHighest) {
 		errs = append(errs, fmt.Errorf("severity_min is %v: use 0 to 100", c.SeverityMin))
 	}
-	if c.Timeout < 0 || c.Pause < 0 || c.Keep < 0 {
-		errs = append(errs, errors.New("timeout, pause and keep must not be negative"))
+	if c.Timeout < 0 {
+		errs = append(errs, errors.New("timeout must not be negative"))
 	}
 	if c.Attempts < 0 || c.Attempts > attemptsMax {
 		errs = append(errs, fmt.Errorf("attempts is %d: use 1 to %d, or 0 to keep retrying for %v", c.Attempts, attemptsMax, keepUsual))
@@ -75,11 +64,5 @@ func (c *Config) Validate() error {
 func (c *Config) defaults() {
 	if c.Timeout == 0 {
 		c.Timeout = timeoutUsual
-	}
-	if c.Keep == 0 {
-		c.Keep = keepUsual
-	}
-	if c.Pause == 0 {
-		c.Pause = pauseUsual
 	}
 }

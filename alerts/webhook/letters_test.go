@@ -13,14 +13,13 @@ import (
 )
 
 func TestDeadLettersAreEncryptedAndReadBack(t *testing.T) {
-	encrypt := false
-	keys := atrest.NewKeyring([]atrest.Key{{ID: "0123456789abcdef"}}, func() bool { return encrypt })
-	l := letters{path: filepath.Join(t.TempDir(), "dead"), keys: keys}
+	keys := atrest.NewKeyring([]atrest.Key{{ID: "0123456789abcdef"}}, true)
+	l := letters{path: filepath.Join(t.TempDir(), "dead")}
 	for _, reason := range []string{"plain marker", "secret marker"} {
 		if err := l.put(&deadLetter{Reason: reason}); err != nil {
 			t.Fatal(err)
 		}
-		encrypt = true
+		l.keys = keys
 	}
 	file, err := os.ReadFile(l.path)
 	if err != nil || bytes.Contains(file, []byte("secret marker")) {

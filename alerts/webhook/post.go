@@ -15,8 +15,8 @@ type Result struct {
 	RetryAfter time.Duration
 }
 
-// Post makes one attempt for a caller that has its own queue. Attempts count from 1; attempt 0 is a test, which affects neither
-// metrics nor dead letters. Post may be called concurrently, and without Run.
+// Post makes one attempt. Attempts count from 1; attempt 0 is a test, which affects neither
+// metrics nor dead letters.
 func (s *Sender) Post(ctx context.Context, e Event, attempt int) Result {
 	result := Result{Err: s.attempt(ctx, &e)}
 	if answer := (*answerError)(nil); errors.As(result.Err, &answer) {
@@ -39,7 +39,7 @@ func (s *Sender) Post(ctx context.Context, e Event, attempt int) Result {
 // Abandon writes an event to the file of dead letters.
 func (s *Sender) Abandon(e Event, reason string) { s.bury(e, reason) }
 
-// SetWaiting adds the length of the caller's queue to the metric of waiting events.
+// SetWaiting sets the metric of waiting events to the length of the caller's queue.
 func (s *Sender) SetWaiting(events int) { s.backlog.Store(int64(events)) }
 
 // Config returns the configuration with its defaults.

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"io"
 	"log/slog"
@@ -10,38 +9,35 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 const secret = "0123456789abcdef"
 
-func start(t *testing.T, cfg Config) (*Sender, func()) {
+func newSender(t *testing.T, cfg Config) *Sender {
 	t.Helper()
 	cfg.Secret = secret
 	s, err := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() { s.Run(ctx) })
-	return s, func() { cancel(); wg.Wait() }
+	return s
 }
 
-func until(t *testing.T, what string, ok func() bool) {
+// deliver repeats an event until it is accepted or a dead letter.
+func deliver(t *testing.T, s *Sender, e Event) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited 30 s for %s", what)
+	for attempt := 1; attempt <= attemptsMax; attempt++ {
+		if result := s.Post(t.Context(), e, attempt); result.Err == nil || result.DeadLetter {
+			return
 		}
 	}
+	t.Fatalf("event %s is still pending after %d attempts", e.ID, attemptsMax)
 }
 
 func lettersIn(t *testing.T, path string) []deadLetter {
@@ -100,19 +96,16 @@ func TestEventsArriveSignedInOrderAfterFailures(t *testing.T) {
 	}))
 	defer srv.Close()
 	path := filepath.Join(t.TempDir(), "dead")
-	s, stop := start(t, Config{URL: srv.URL, DeadLetters: path, Pause: time.Millisecond})
+	s := newSender(t, Config{URL: srv.URL, DeadLetters: path})
 	for _, id := range []string{"1", "2", "3"} {
-		s.Send(event(id))
+		deliver(t, s, event(id))
 	}
-	until(t, "three events", func() bool { mu.Lock(); defer mu.Unlock(); return len(got) == 3 })
-	defer stop() // after the check, because a stop before the last response makes that event a dead letter
 	if strings.Join(got, "") != "123" || ids[0] != "1 opened 7" || ids[0] != ids[3] || len(lettersIn(t, path)) != 0 {
 		t.Errorf("got %v, ids %v, dead letters %v", got, ids, lettersIn(t, path))
 	}
 }
 
-// What nobody takes is on the disk with the reason: refused, out of attempts, or
-// still waiting at the end.
+// What nobody takes is on the disk with the reason: refused, or out of attempts.
 func TestWhatNobodyTakesIsADeadLetter(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -130,57 +123,11 @@ func TestWhatNobodyTakesIsADeadLetter(t *testing.T) {
 			w.WriteHeader(c.status)
 		}))
 		path := filepath.Join(t.TempDir(), "dead")
-		s, stop := start(t, Config{URL: srv.URL, DeadLetters: path, Pause: time.Millisecond, Attempts: 3})
-		s.Send(event("7"))
-		until(t, c.name, func() bool { return len(lettersIn(t, path)) == 1 })
-		stop()
+		deliver(t, newSender(t, Config{URL: srv.URL, DeadLetters: path, Attempts: 3}), event("7"))
 		srv.Close()
 		if d := lettersIn(t, path)[0]; d.Event.ID != "7" || !strings.Contains(d.Reason, c.reason) || tries.Load() != c.tries {
 			t.Errorf("%s: %+v after %d attempts", c.name, d, tries.Load())
 		}
-	}
-}
-
-func TestEventsThatWaitAtTheEndAreDeadLetters(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "dead")
-	s, stop := start(t, Config{URL: refusing(t), DeadLetters: path, Pause: time.Hour})
-	s.Send(event("1"))
-	s.Send(event("2"))
-	s.Send(Event{ID: "3", Severity: 10})
-	stop()
-	got := lettersIn(t, path)
-	if len(got) != 3 || got[0].Event.ID != "1" || got[1].Event.ID != "2" {
-		t.Errorf("dead letters %+v", got)
-	}
-}
-
-func TestSeverityMinLeavesOutWhatIsBelow(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "dead")
-	s, stop := start(t, Config{URL: refusing(t), DeadLetters: path, SeverityMin: 50, Pause: time.Hour})
-	s.Send(Event{ID: "low", Severity: 10})
-	s.Send(event("high"))
-	stop()
-	if got := lettersIn(t, path); len(got) != 1 || got[0].Event.ID != "high" {
-		t.Errorf("dead letters %+v", got)
-	}
-}
-
-// A receiver that stands still costs a bounded queue, and Send never waits.
-func TestAQueueThatIsFullBecomesDeadLetters(t *testing.T) {
-	block := make(chan struct{})
-	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-block }))
-	defer srv.Close()
-	defer close(block)
-	path := filepath.Join(t.TempDir(), "dead")
-	s, err := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), Config{URL: srv.URL, Secret: secret, DeadLetters: path})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range queueMax + 3 {
-		s.Send(event(strconv.Itoa(i)))
-	}
-	if s.queue.size != queueMax || len(s.dead) != 3 {
-		t.Errorf("%d wait, %d are dead, want %d and 3", s.queue.size, len(s.dead), queueMax)
 	}
 }
 
@@ -193,36 +140,6 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 	}
 }
 
-// An event that somebody keeps is confirmed once it is taken or a dead letter,
-// and left to its keeper when the node stops.
-func TestKeptEventsAreConfirmedOrLeft(t *testing.T) {
-	var answer atomic.Int32
-	answer.Store(http.StatusOK)
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(answer.Load())) }))
-	defer srv.Close()
-	path := filepath.Join(t.TempDir(), "dead")
-	s, stop := start(t, Config{URL: srv.URL, DeadLetters: path, SeverityMin: 50, Pause: time.Hour})
-	var confirmed atomic.Int32
-	kept := func(id string, severity float64) Event {
-		e := event(id)
-		e.Severity, e.Done = severity, func() { confirmed.Add(1) }
-		return e
-	}
-	s.Send(kept("taken", 60))
-	s.Send(kept("not wanted", 10))
-	until(t, "two confirmations", func() bool { return confirmed.Load() == 2 })
-	answer.Store(http.StatusBadRequest)
-	s.Send(kept("refused", 60))
-	until(t, "a dead letter", func() bool { return confirmed.Load() == 3 })
-	answer.Store(http.StatusServiceUnavailable)
-	s.Send(kept("tried", 60))
-	s.Send(kept("waiting", 60))
-	stop()
-	if got := lettersIn(t, path); len(got) != 1 || got[0].Event.ID != "refused" || confirmed.Load() != 3 {
-		t.Errorf("dead letters %+v, %d confirmed", got, confirmed.Load())
-	}
-}
-
 func TestRequestsAreUnsignedWithoutASecret(t *testing.T) {
 	var header atomic.Pointer[http.Header]
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { header.Store(new(r.Header.Clone())) }))
@@ -231,11 +148,7 @@ func TestRequestsAreUnsignedWithoutASecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var wg sync.WaitGroup
-	wg.Go(func() { s.Run(t.Context()) })
-	t.Cleanup(wg.Wait)
-	s.Send(event("1"))
-	until(t, "the request", func() bool { return header.Load() != nil })
+	deliver(t, s, event("1"))
 	if h := header.Load(); h.Values("X-Sluice-Signature") != nil || h.Get("X-Sluice-Event") == "" {
 		t.Errorf("got headers %v, want an event id and no signature", h)
 	}

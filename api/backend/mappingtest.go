@@ -60,7 +60,7 @@ func (b *Backend) TestMapping(ctx context.Context, req *v1.MappingTestRequest, w
 	delete(q.After, req.Name)
 	if req.Rules != "" {
 		q.After[req.Name] = req.Rules
-		if err := b.Mapper.CheckOne(q.After, req.Name); err != nil {
+		if err := mapping.CheckOne(q.After, req.Name); err != nil {
 			return v1.MappingTest{}, kindError{err, v1.ErrInvalid}
 		}
 	}

@@ -33,7 +33,7 @@ type SettingParts struct {
 const mappingsMax = 64
 
 func (p *SettingParts) mappings() settings.Kind {
-	return settings.Kind{Name: meta.Mappings, Max: mappingsMax, BytesMax: meta.DocumentBytesMax, Check: p.Mapper.CheckOne, Use: p.Mapper.Set}
+	return settings.Kind{Name: meta.Mappings, Max: mappingsMax, BytesMax: meta.DocumentBytesMax, Check: mapping.CheckOne, Use: p.Mapper.Set}
 }
 
 func (p *SettingParts) deviceTags() settings.Kind {

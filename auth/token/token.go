@@ -50,7 +50,7 @@ type Token struct {
 	Used    string    `json:"used,omitempty"`   // the last day on which it was, in UTC
 	Sealed  []byte    `json:"sealed,omitempty"` // of an access key: nonce, then the token under AES-256-GCM
 
-	Scope *auth.Scope `json:"scope,omitempty"` // from feature level 20
+	Scope *auth.Scope `json:"scope,omitempty"`
 }
 
 // Make makes a token. secret is what its owner shows, and is kept nowhere unless a Keyring seals it.

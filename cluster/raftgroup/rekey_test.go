@@ -17,7 +17,7 @@ import (
 // keyringOf has one key, made of a name. Every node of the harness has its own, so snapshots travel between different keys.
 func keyringOf(name string) *atrest.Keyring {
 	secret := sha256.Sum256([]byte(name))
-	return atrest.NewKeyring([]atrest.Key{{ID: hex.EncodeToString(secret[:8]), Secret: secret}}, func() bool { return true })
+	return atrest.NewKeyring([]atrest.Key{{ID: hex.EncodeToString(secret[:8]), Secret: secret}}, true)
 }
 
 type keyedLog struct {

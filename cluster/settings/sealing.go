@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 )
@@ -51,14 +50,14 @@ func (s *Settings) documents(st *meta.State, kind string) meta.Documents {
 	return docs
 }
 
-// seals reports whether a text is stored encrypted. Earlier releases cannot read that.
-func (k *inForce) seals(st *meta.State, text string) bool {
-	return k != nil && k.HasSecrets != nil && len(k.Keys) > 0 && k.Keys[0] != "" && st.Feature >= feature.Version12 && text != "" && k.HasSecrets(text)
+// seals reports whether a text is stored encrypted.
+func (k *inForce) seals(text string) bool {
+	return k != nil && k.HasSecrets != nil && len(k.Keys) > 0 && k.Keys[0] != "" && text != "" && k.HasSecrets(text)
 }
 
 // stored returns a text as the meta group keeps it.
-func (s *Settings) stored(st *meta.State, kind, text string) (string, error) {
-	if k := s.find(kind); k.seals(st, text) {
+func (s *Settings) stored(kind, text string) (string, error) {
+	if k := s.find(kind); k.seals(text) {
 		return k.Keys.SealWhole(text)
 	}
 	return text, nil
@@ -93,7 +92,7 @@ func (s *Settings) sealAll(ctx context.Context, reseal bool) error {
 				text, _ = k.Keys.Reseal(text) // Follow reports a document that does not decrypt
 			case !whole:
 				var err error
-				if text, err = s.stored(st, k.Name, text); err != nil {
+				if text, err = s.stored(k.Name, text); err != nil {
 					return err
 				}
 			}

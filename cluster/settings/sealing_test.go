@@ -9,21 +9,19 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 )
 
-// leveled is a group with a feature level, and without delay.
-type leveled struct {
+// withRules is a group with a feature level, and without delay.
+type withRules struct {
 	group
-	level uint32
 }
 
-func (g *leveled) State() *meta.State {
-	return &meta.State{Feature: g.level, Settings: map[string]meta.Documents{"rules": g.now}}
+func (g *withRules) State() *meta.State {
+	return &meta.State{Settings: map[string]meta.Documents{"rules": g.now}}
 }
 
-func (g *leveled) settings(used *map[string]string, keys ...string) *Settings {
+func (g *withRules) settings(used *map[string]string, keys ...string) *Settings {
 	propose := func(ctx context.Context, c meta.Command) error {
 		if guarded, ok := c.(meta.Guarded); ok {
 			c = guarded.Commands[0]
@@ -42,7 +40,7 @@ func (g *leveled) settings(used *map[string]string, keys ...string) *Settings {
 }
 
 func TestSecretsAreStoredEncryptedThroughAnUpgradeAndANewSecret(t *testing.T) {
-	g := &leveled{level: feature.Version11}
+	g := &withRules{}
 	want := map[string]string{"early": "s3cret 1", "harmless": "text", "single": "s3cret 2", "applied": "s3cret 3"}
 	var used map[string]string
 	s := g.settings(&used, "old")
@@ -52,11 +50,7 @@ func TestSecretsAreStoredEncryptedThroughAnUpgradeAndANewSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	change(t.Context(), "early")
-	if g.now.Texts["early"] != want["early"] {
-		t.Errorf("the previous release cannot read %s", g.now.Texts["early"])
-	}
-	g.level = feature.Version12
+	g.now.Texts = map[string]string{"early": want["early"]} // as version 1.1 has stored it
 	change(t.Context(), "harmless")
 	change(t.Context(), "single")
 	ctx, tx := s.Begin(t.Context())

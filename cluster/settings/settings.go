@@ -112,7 +112,7 @@ func (s *Settings) Change(ctx context.Context, kind, name string, edit func(old 
 			err = s.check(kind, docs.Texts, name, text)
 		}
 		if err == nil {
-			text, err = s.stored(st, kind, text)
+			text, err = s.stored(kind, text)
 		}
 		refused := err != nil
 		if !refused {

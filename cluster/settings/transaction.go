@@ -120,7 +120,7 @@ func (t *Transaction) command() (meta.Guarded, error) {
 			if texts[name] == old.Texts[name] {
 				continue
 			}
-			text, err := t.settings.stored(t.base, kind, texts[name])
+			text, err := t.settings.stored(kind, texts[name])
 			if err != nil {
 				return g, err
 			}

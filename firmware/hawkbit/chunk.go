@@ -27,9 +27,6 @@ func (s *Service) chunk(c Caller, a *manifest.Artefact) Chunk {
 // downloadLink has hawkBit's own path, which older versions of Zephyr require. Its token serves clients that send no
 // credentials with a download.
 func (s *Service) downloadLink(c Caller, a *manifest.Artefact) string {
-	if !s.Library.BindsLinks() { // some nodes do not have the route
-		return s.Library.Link(c.Origin, a, clock.Now())
-	}
 	folder, file := c.Path+"/softwaremodules/"+a.ModuleID()+"/artifacts/", a.File
 	query := "?token=" + s.Library.Token(c.Device, a, clock.Now())
 	if len(folder)+len(file)+len(query) > downloadPathMax {

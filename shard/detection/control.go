@@ -42,7 +42,7 @@ func (c *Control) SetAlarms(ctx context.Context, perMonth float64) error {
 	return c.change(ctx, func(s *Settings) { s.AlarmsPerDeviceMonth = perMonth })
 }
 
-// SetEndAfter sets Settings.EndAfter. A time other than 0 needs feature.Version13.
+// SetEndAfter sets Settings.EndAfter.
 func (c *Control) SetEndAfter(ctx context.Context, after time.Duration) error {
 	return c.change(ctx, func(s *Settings) { s.EndAfter = after })
 }

@@ -53,7 +53,7 @@ func (s *Settings) validateSensors() error {
 	return nil
 }
 
-// SetMinChange sets the smallest deviation of a sensor that may alert; 0 removes it. It needs feature.Detection.
+// SetMinChange sets the smallest deviation of a sensor that may alert; 0 removes it.
 func (c *Control) SetMinChange(ctx context.Context, sensor string, change float64) error {
 	return c.change(ctx, func(s *Settings) {
 		if s.MinChanges == nil {
@@ -65,7 +65,7 @@ func (c *Control) SetMinChange(ctx context.Context, sensor string, change float6
 	})
 }
 
-// SetComparison defines a comparison; nil removes it. It needs feature.Detection.
+// SetComparison defines a comparison; nil removes it.
 func (c *Control) SetComparison(ctx context.Context, name string, comparison *peers.Comparison) error {
 	return c.change(ctx, func(s *Settings) {
 		if s.Peers == nil {

@@ -33,7 +33,7 @@ const rangesMax = 1024
 type Settings struct {
 	// AlarmsPerDeviceMonth is how many false alarms a device may raise in 30 days; 0 is the default.
 	AlarmsPerDeviceMonth float64 `json:"alarms_per_device_month,omitempty"`
-	// EndAfter is anomaly.Params.EndAfter, from feature level 22.
+	// EndAfter is anomaly.Params.EndAfter.
 	EndAfter time.Duration `json:"end_after_ns,omitempty"`
 	// Ranges are what sensors can measure, by their names.
 	Ranges map[string]Range `json:"ranges,omitempty"`
@@ -41,7 +41,7 @@ type Settings struct {
 	MinChanges map[string]float64 `json:"min_changes,omitempty"`
 	// Peers are the comparisons between devices, by name.
 	Peers map[string]peers.Comparison `json:"peers,omitempty"`
-	// PeerOrigins has the IDs of comparisons that differ from their names, from feature level 20; see package origin.
+	// PeerOrigins has the IDs of comparisons that differ from their names; see package origin.
 	PeerOrigins map[string]string `json:"peer_origins,omitempty"`
 }
 

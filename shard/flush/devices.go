@@ -25,8 +25,6 @@ const (
 
 // deviceStore is a SharedStore that can update devices apart from their batches.
 type deviceStore interface {
-	// DefersDevices reports whether every node that may lead next would complete deferred updates. It does not block.
-	DefersDevices() bool
 	// UpdateDevices commits the Updates of a batch without rows, if the live watermark is at its From and To.
 	UpdateDevices(ctx context.Context, b *telemetry.Batch) error
 }
@@ -147,7 +145,7 @@ func (d *deviceRows) sweep(all []telemetry.DeviceUpdate, write func([]telemetry.
 // sweepDevices updates the deferred devices if that is due.
 func (f *Flusher) sweepDevices(ctx context.Context, l *lane, term uint64, now time.Time) error {
 	store := f.node.can.devices
-	if store == nil || l.lane != telemetry.LaneLive || l.devices.term != term && !store.DefersDevices() {
+	if store == nil || l.lane != telemetry.LaneLive {
 		return nil
 	}
 	if l.devices.term != term {

@@ -57,7 +57,7 @@ func TestShortenedSeriesKeepTheirLabels(t *testing.T) {
 			r.entry(FeatureEntry(level))
 			for _, payload := range longSeries(t, metric, epoch2026/second-int64(i)) {
 				messages, _ := telemetry.NewScanner().Parse("", payload, epoch2026, nil)
-				(&stamp.Stamper{Level: func() uint32 { return level }}).Stamp(&telemetry.Publish{}, messages)
+				(&stamp.Stamper{Agent: level < feature.Safeguards}).Stamp(&telemetry.Publish{}, messages)
 				r.block(messages...)
 			}
 			restored := restoreMachine(t, r.snapshotBytes())

@@ -23,7 +23,7 @@ func wakeUp(t *testing.T, level uint32, id string, connection int64, value int, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	stamper := stamp.Stamper{Level: func() uint32 { return level }}
+	stamper := stamp.Stamper{Agent: level < feature.PacketReuse}
 	stamper.Stamp(&pub, messages)
 	return messages
 }

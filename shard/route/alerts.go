@@ -38,7 +38,7 @@ func (r *Router) AcknowledgeAll(ctx context.Context, list []telemetry.Anomaly, u
 	return r.postToShards(ctx, func(part []telemetry.Anomaly) []byte { return anomalies.AcknowledgeAll(part, user) }, list)
 }
 
-// NormalAll marks alerts as normal, or with undo unmutes their rules. It needs feature.Version13.
+// NormalAll marks alerts as normal, or with undo unmutes their rules.
 func (r *Router) NormalAll(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]anomalies.Outcome, error) {
 	return r.postToShards(ctx, func(part []telemetry.Anomaly) []byte { return anomalies.NormalAll(part, undo) }, list)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// DeletedRanges returns the range deletions of some devices. It needs feature level 21.
+// DeletedRanges returns the range deletions of some devices.
 func (r *Router) DeletedRanges(ctx context.Context, ids []string) (all telemetry.RangeDeletions, _ error) {
 	byShard := map[telemetry.ShardID][]string{}
 	for _, id := range ids {

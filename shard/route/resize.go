@@ -28,7 +28,6 @@ type fence struct {
 	joining gate.Gate     // closed while the node may have a number from before its start
 	stale   atomic.Bool   // there has been another one
 
-	resizable func() bool // the feature level allows for that; set with joining
 }
 
 type exemptKey struct{}
@@ -48,9 +47,8 @@ func Premature(ctx context.Context) context.Context {
 func premature(ctx context.Context) bool { return ctx.Value(prematureKey{}) != nil }
 
 // Joining lets requests to change something wait until Joined: a node that starts knows the cluster as it was. So do the answers
-// to questions, if the cluster is resizable. It is called before the first request.
-func (r *Router) Joining(resizable func() bool) {
-	r.fence.resizable = resizable
+// to questions. It is called before the first request.
+func (r *Router) Joining() {
 	r.fence.joining.Close()
 }
 
@@ -115,7 +113,7 @@ func look[T any](ctx context.Context, f *fence, do func() (T, error)) (none T, _
 		return none, ErrResizing
 	}
 	answer, err := do()
-	if early && f.resizable() && !errors.Is(err, store.ErrUnavailable) { // that one says better what is missing
+	if early && !errors.Is(err, store.ErrUnavailable) { // that one says better what is missing
 		if err := f.joined(ctx); err != nil {
 			return none, err
 		}

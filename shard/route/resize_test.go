@@ -10,15 +10,14 @@ import (
 )
 
 func TestNodeThatStartsGivesNoAnswerOfAnEarlierShard(t *testing.T) {
-	for _, c := range []struct{ resizable, joins, resized, answers bool }{
-		{answers: true},
-		{resizable: true},
-		{resizable: true, joins: true, answers: true},
-		{resizable: true, joins: true, resized: true},
+	for _, c := range []struct{ joins, resized, answers bool }{
+		{},
+		{joins: true, answers: true},
+		{joins: true, resized: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := New("n0.00000001", leaderless{}, unasked{}, directory{})
-			r.Joining(func() bool { return c.resizable })
+			r.Joining()
 			if c.joins {
 				time.AfterFunc(leaderWait/2, func() { r.Joined(c.resized) })
 			}

@@ -19,7 +19,7 @@ type Membership struct {
 	Complete    bool   // the local store has, verified, all that it should have
 	// Files is the last entry of which its local store has rows, or the largest number if they are known to be of another history.
 	Files uint64 `json:",omitempty"`
-	// Positions are entries that it has committed; none below feature level 9.
+	// Positions are entries that it has committed.
 	Positions []lineage.Position `json:",omitempty"`
 }
 

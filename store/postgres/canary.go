@@ -119,10 +119,6 @@ func (db *DB) compare(ctx context.Context, c *conn, l layout, now time.Time) (th
 	if err != nil {
 		return false, err
 	}
-	if gone && db.cfg.Mixed != nil && db.cfg.Mixed() {
-		db.logger.Error("table telemetry has none of the readings that the watermarks record: it was emptied, or restored without timescaledb_pre_restore(). It will be refilled when all nodes run this version: finish the upgrade")
-		return false, nil
-	}
 	if gone {
 		return false, db.takeBack(ctx, c, cluster, now, keep)
 	}

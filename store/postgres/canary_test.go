@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,29 +87,6 @@ func TestWatermarksGoBackWithTheReadings(t *testing.T) {
 				t.Errorf("after the refill shard 1 is at %d, %v", at, err)
 			}
 		})
-	}
-}
-
-// TestWatermarksStayWhileOldNodesLead, because these would write again what was stored since the
-// table was emptied.
-func TestWatermarksStayWhileOldNodesLead(t *testing.T) {
-	t.Parallel()
-	s := server(t)
-	url := s.Database(t)
-	cfg := config(url)
-	var mixed atomic.Bool
-	cfg.Mixed = mixed.Load
-	db := openUnwatched(t, cfg)
-	now := time.Now()
-	write(t, db, fleet(0, 0, 10, 3, 3, now.Add(-time.Hour).UnixMicro()))
-	look(t, db, now)
-	s.Exec(t, url, "truncate telemetry")
-	for _, want := range []uint64{10, 0} {
-		mixed.Store(want > 0)
-		look(t, db, now)
-		if at, err := live(t.Context(), db, 0); err != nil || at != want {
-			t.Errorf("mixed %v: the shard is at %d, %v; want %d", mixed.Load(), at, err, want)
-		}
 	}
 }
 

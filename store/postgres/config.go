@@ -31,13 +31,9 @@ type Config struct {
 	// writing there, and from making tables, until a later attempt. nil admits every database.
 	Admit func(ctx context.Context, identity string) error
 
-	// Mixed reports whether nodes of the first release may lead shards. They would write rows
-	// that are still there a second time, if watermarks were taken back. nil: never.
-	Mixed func() bool
-
-	// Upgraded reports whether all nodes can work with layouts that follow the ingest rate, and with
-	// deferred device updates. nil disables both.
-	Upgraded func() bool
+	// TransferTarget is set for a DB that only receives a transfer, whose rate and times are not those of the fleet. Such a DB
+	// keeps the layouts of the tables, writes no compressed batches, marks no late readings, and does not scan for series.
+	TransferTarget bool
 
 	// BatchWindow is how long shards may hold live rows back, to write each series as one batch; 0 turns that off. With it,
 	// telemetry_1m is materialized only if MinuteRetention is set.
@@ -46,17 +42,6 @@ type Config struct {
 	// LimitsInForce, unless nil, replaces the three retentions. Until it reports true, the DB deletes nothing by them and does not
 	// change TimescaleDB's jobs.
 	LimitsInForce func() (Limits, bool)
-
-	// BatchesAllowed reports whether all nodes can work with BatchWindow and compressed batches. nil disables both.
-	BatchesAllowed func() bool
-
-	// MarksAllowed reports whether all nodes look for the marks of late readings without a batch window, and accept refresh
-	// policies that the database has limited or paused. nil disables all of that.
-	MarksAllowed func() bool
-
-	// SeriesListed reports whether all nodes maintain sluice_series. Until then, telemetry_latest reads all readings. nil leaves
-	// that state to other nodes.
-	SeriesListed func() bool
 
 	// AcceptedVersion is a version of TimescaleDB that counts as tested, because the operator has tested it.
 	AcceptedVersion string

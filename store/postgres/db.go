@@ -78,7 +78,6 @@ type DB struct {
 	size           sizeCache
 	maintained     time.Time // the keeper's: when it last looked after the partitions
 	expiryFailures int       // the keeper's: passes of maintain that have failed in a row
-	mixedSince     time.Time // the keeper's: since when Config.SeriesListed is false
 	nextWatch      time.Time // the keeper's: when it next checks that telemetry has its readings
 	monitor        monitor   // the keeper's
 

@@ -22,13 +22,11 @@ const (
 	markUnrefreshed = "select sluice_mark_unrefreshed($1, $2)"
 )
 
-func (db *DB) marksAllowed() bool { return db.cfg.MarksAllowed != nil && db.cfg.MarksAllowed() }
-
 // latePeriod returns the times at which the readings of this writer may already have stored buckets.
 func (w *writer) latePeriod(now time.Time) gap {
 	t := &w.layouts[tableReadings]
 	windowed := t.Columnar && t.batches && w.db.BatchWindow() > 0
-	marks := windowed || w.db.marksAllowed() && !t.InvalidateLate
+	marks := windowed || !w.db.cfg.TransferTarget && !t.InvalidateLate
 	if t.Chunk == 0 || w.conn.timescale < releaseSkipInvalidation || !marks {
 		return gap{}
 	}

@@ -132,27 +132,20 @@ func TestLatestFollowsEveryChange(t *testing.T) {
 	}
 }
 
-func TestLatestIgnoresTheListWhileEarlierReleasesMayWrite(t *testing.T) {
+func TestScanRepairsTheListAfterWritesOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	url := plainServer(t).Database(t)
-	cfg, upgraded := config(url), true
-	cfg.SeriesListed = func() bool { return upgraded }
-	db := withoutKeeper(t, cfg)
+	db := withoutKeeper(t, config(url))
 	write(t, db, fleet(5, 0, 1, 2, 2, t0))
 	write(t, db, fleet(5, 1, 2, 2, 2, t0+48*hour))
-	finishScan(t, db)
-	upgraded = false
-	db.completeSeries(time.Now())
-	db.completeSeries(time.Now().Add(mixedAfter))
 	ask[int](t, url, "insert into telemetry values ('2026-06-01Z', 'sensor-00000', 'battery', 1, 0, now(), 0)")
 	ask[int](t, url, "delete from telemetry where device_id = 'sensor-00001' and time > '2026-01-25'")
-	checkLatest(t, url, "beside an earlier release")
-	upgraded = true
+	checkLatest(t, url, "before the scan")
 	eventually(t, "the scan is complete", func() bool {
 		db.completeSeries(time.Now())
 		return one[int](t, url, "select count(*) from sluice_series_scan where before = '-infinity'") == 1
 	})
-	checkLatest(t, url, "after the upgrade")
+	checkLatest(t, url, "after the scan")
 }
 
 func TestLatestReadsAFewRowsPerSeries(t *testing.T) {

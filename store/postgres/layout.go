@@ -47,18 +47,6 @@ func (db *DB) layouts() *layouts {
 	return &layouts{}
 }
 
-func (db *DB) upgraded() bool { return db.cfg.Upgraded != nil && db.cfg.Upgraded() }
-
-// FlushInterval returns 0.
-//
-// Deprecated: the layout has no preferred time between flushes.
-func (db *DB) FlushInterval() time.Duration { return 0 }
-
-// SharesReads returns false.
-//
-// Deprecated: every shard reads the segments of its own devices.
-func (db *DB) SharesReads() bool { return false }
-
 const selectLayouts = `select l.name, l.rate, l.chunk_max, case when d.hypertable_name is null then '0' else least(l.chunk, l.chunk_max) end,
 		l.columnar, l.seconds > 600, (select large_fleet from sluice_refresh),
 		(select has_schema_privilege(relowner, '_timescaledb_internal', 'create') from pg_class where oid = 'telemetry'::regclass), l.unsafe_chunks,
@@ -125,7 +113,7 @@ func (db *DB) adapt(ctx context.Context, c *conn) error {
 	db.version = c.version // a service may update the extension, and then ends the sessions
 	db.mu.Unlock()
 	all, err := db.loadLayouts(ctx, c)
-	if err != nil || !db.upgraded() { // nodes of earlier releases would reset the chunk interval
+	if err != nil || db.cfg.TransferTarget {
 		return err
 	}
 	err = db.noteLargeFleet(ctx, c, &all[tableReadings])

@@ -60,8 +60,7 @@ func TestOverloadIsToldFromCatchingUp(t *testing.T) {
 
 func adaptive(url string) Config {
 	cfg := config(url)
-	cfg.CompressAfter, cfg.Upgraded = 7*day, func() bool { return true }
-	cfg.MarksAllowed = cfg.Upgraded
+	cfg.CompressAfter = 7 * day
 	return cfg
 }
 

@@ -5,8 +5,6 @@ import (
 	"fmt"
 )
 
-func (db *DB) batchesAllowed() bool { return db.cfg.BatchesAllowed != nil && db.cfg.BatchesAllowed() }
-
 // wantsBatches reports whether the configuration asks for direct compression.
 func (db *DB) wantsBatches() bool {
 	return db.cfg.Columnar == ColumnarAlways || db.cfg.BatchWindow > 0 && db.cfg.Columnar != ColumnarNever
@@ -31,8 +29,8 @@ func (db *DB) findObstacle(ctx context.Context, c *conn, t *tableLayout) (obstac
 		return "store.compress_after is 0", nil
 	case !db.trusts(c.version):
 		return fmt.Sprintf("TimescaleDB %s is untested, and rows need about three times the WAL: %s", c.version, versionRemedy(c.version)), nil
-	case !db.batchesAllowed():
-		return "the upgrade is not finished: run sluice cluster upgrade", nil
+	case db.cfg.TransferTarget:
+		return "it is receiving a transfer", nil
 	}
 	if err := c.QueryRow(ctx, selectObstacle, t.Name).Scan(&obstacle); err != nil {
 		return "", fmt.Errorf("check whether %s can get batches: %w", t.Name, err)

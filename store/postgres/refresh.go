@@ -31,7 +31,7 @@ func (db *DB) minutesOptional(h history) bool {
 
 // noteLargeFleet records once that the rate has been high.
 func (db *DB) noteLargeFleet(ctx context.Context, c *conn, readings *tableLayout) error {
-	if readings.Rate < largeFleetRate || readings.LargeFleet || !db.marksAllowed() {
+	if readings.Rate < largeFleetRate || readings.LargeFleet {
 		return nil
 	}
 	return c.execCommitted(ctx, "select sluice_note_large_fleet(), set_config('synchronous_commit', 'local', true)")
@@ -47,7 +47,7 @@ func (db *DB) prepareRules(ctx context.Context, e *store.Expiry) error {
 			}
 		}
 	}
-	if shortest == store.Forever || !db.hasAggregates() || !db.marksAllowed() {
+	if shortest == store.Forever || !db.hasAggregates() {
 		return nil
 	}
 	for began := time.Now(); time.Since(began) < ruleWait; {

@@ -20,12 +20,10 @@ const (
 	scanStepTimeout = 10 * time.Second
 	// scanStepMax bounds the chunks that a step locks.
 	scanStepMax = 366 * day
-	// mixedAfter is how long a node must be below the feature level before it distrusts the list. A joining node is so briefly.
-	mixedAfter = time.Minute
 
 	restartScan = `update sluice_listed_scan set before = 'infinity' where before <> 'infinity'`
 	selectScan  = `select nullif(before, 'infinity'), step from sluice_listed_scan where before <> '-infinity' for update skip locked`
-	// Nodes of the previous release may have deleted the readings at since. The scan sets it again for the series that have
+	// Versions before 1.3 may have deleted the readings at since. The scan sets it again for the series that have
 	// readings, and at its end removes those of deleted devices.
 	distrustSeries = `update sluice_listed_series set since = '-infinity' where (device_id, sensor, marked) in (
 		select device_id, sensor, marked from sluice_listed_series where since <> '-infinity' limit $1)`
@@ -36,24 +34,14 @@ const (
 			where (l.device_id, l.sensor, l.marked) = (found.device_id, found.sensor, found.marked) and l.since >= found.since)` + widenSeries
 )
 
-// completeSeries advances the scan, or restarts it while nodes of the previous release may write. It is the keeper's.
+// completeSeries advances the scan. It is the keeper's.
 func (db *DB) completeSeries(now time.Time) {
-	if db.cfg.SeriesListed == nil {
+	if db.cfg.TransferTarget {
 		return
 	}
 	var err error
-	if db.cfg.SeriesListed() {
-		db.mixedSince = time.Time{}
-		for more := true; more && err == nil && time.Since(now) < scanBudget; {
-			more, err = db.scanStep(db.ctx)
-		}
-	} else if db.mixedSince.IsZero() {
-		db.mixedSince = now
-	} else if now.Sub(db.mixedSince) >= mixedAfter {
-		err = db.changeInBackground(db.ctx, func(ctx context.Context, c *conn) error {
-			_, err := c.Exec(ctx, restartScan)
-			return err
-		})
+	for more := true; more && err == nil && time.Since(now) < scanBudget; {
+		more, err = db.scanStep(db.ctx)
 	}
 	if err != nil && db.ctx.Err() == nil && !passing(err) {
 		db.logger.Warn("cannot list the series for telemetry_latest, retrying", "err", obs.OneLine(explain(err).Error()))

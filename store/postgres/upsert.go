@@ -45,9 +45,6 @@ const updateDevices = `update devices d set attributes = u.attributes::jsonb,
 	from unnest($1::text[], $2::text[], $3::timestamptz[], $4::timestamptz[]) as u(device_id, attributes, first_seen, last_seen)
 	where d.device_id = u.device_id and (d.last_seen <> u.last_seen or d.attributes <> u.attributes::jsonb)`
 
-// DefersDevices reports whether leaders may omit device updates from batches and pass them to UpdateDevices later.
-func (db *DB) DefersDevices() bool { return db.upgraded() }
-
 // UpdateDevices stores b.Updates in the existing rows of devices. b has no rows, and From and To are the watermark of the
 // live lane, which fences the update like a Write.
 func (db *DB) UpdateDevices(ctx context.Context, b *telemetry.Batch) error {
@@ -117,7 +114,7 @@ func descriptionOf(a *telemetry.Anomaly) (shares, detail string) {
 }
 
 // deleteForeignAnomalies removes the rows that another history has stored for the same anomalies. A claim adopts those only if
-// the database has a lineage record, which it lacks below feature.Lineage.
+// the database has a lineage record, which it lacks if it was written before version 1.0.
 const deleteForeignAnomalies = `delete from anomalies a using unnest($2::text[], $3::text[], $4::timestamptz[]) as u(id, device_id, opened)
 	where a.device_id = u.device_id and a.opened = u.opened and a.id = u.id and a.cluster <> $1`
 

@@ -13,7 +13,7 @@ import (
 
 // BatchWindow returns how long shards hold live rows back, or 0. It does not block.
 func (db *DB) BatchWindow() time.Duration {
-	if !db.batchesAllowed() {
+	if db.cfg.TransferTarget {
 		return 0
 	}
 	return db.cfg.BatchWindow

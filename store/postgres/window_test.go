@@ -16,7 +16,6 @@ import (
 func windowed(url string) Config {
 	cfg := adaptive(url)
 	cfg.BatchWindow = 15 * time.Minute
-	cfg.BatchesAllowed = cfg.Upgraded
 	return cfg
 }
 

@@ -5,9 +5,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/alertquery"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // ackPage bounds the log entries of an acknowledgement.
@@ -22,7 +20,7 @@ func (s *Service) Acknowledge(ctx context.Context, q alertquery.Query, user stri
 		if err != nil {
 			return 0, nil, err
 		}
-		outcomes, err := s.acknowledge(ctx, page.Alerts, user)
+		outcomes, err := s.Cluster.AcknowledgeAll(ctx, page.Alerts, user)
 		if err != nil {
 			return 0, nil, err
 		}
@@ -36,11 +34,4 @@ func (s *Service) Acknowledge(ctx context.Context, q alertquery.Query, user stri
 		}
 		q.After = new(alertquery.PositionOf(&page.Alerts[q.Limit-1]))
 	}
-}
-
-func (s *Service) acknowledge(ctx context.Context, list []telemetry.Anomaly, user string) ([]anomalies.Outcome, error) {
-	if s.Level() >= feature.Alerting {
-		return s.Cluster.AcknowledgeAll(ctx, list, user)
-	}
-	return s.acknowledgeSingly(ctx, list, user)
 }

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,14 +20,10 @@ import (
 type Cluster interface {
 	// WithLayout calls read, and fails if the cluster was resized meanwhile.
 	WithLayout(ctx context.Context, read func(Layout) error) error
-	// AskAlerts sends a request to Serve. A leader of an earlier release causes errors.ErrUnsupported.
+	// AskAlerts sends a request to Serve.
 	AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func(frame []byte) error) error
 	// AcknowledgeAll reports for each alert whether its shard still lists it.
 	AcknowledgeAll(ctx context.Context, list []telemetry.Anomaly, user string) ([]anomalies.Outcome, error)
-
-	// Earlier releases and feature levels have only these.
-	Anomalies(context.Context, anomalies.Filter) ([]telemetry.Anomaly, error)
-	Acknowledge(ctx context.Context, id, user string) error
 }
 
 // Layout is the number of shards.
@@ -74,7 +69,6 @@ func (l Layout) reviewing(list []telemetry.Anomaly) (calls []call) {
 // Service lists, counts and acknowledges the alerts of a cluster. It has no state.
 type Service struct {
 	Cluster Cluster
-	Level   func() uint32
 	// Earlier returns the shards that a device was in before resizes.
 	Earlier func(device string) []telemetry.ShardID
 	// Database returns closed alerts. It is nil with the embedded store.
@@ -115,9 +109,6 @@ func (s *Service) list(ctx context.Context, q alertquery.Query, withStore bool) 
 		result.Alerts = page.Alerts()
 		return nil
 	})
-	if errors.Is(err, errors.ErrUnsupported) {
-		return s.listOldShards(ctx, q)
-	}
 	return result, err
 }
 

@@ -1,9 +1,7 @@
 package history
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -29,10 +27,9 @@ type testCluster struct {
 	stored   []telemetry.Anomaly
 	storeErr error
 	deleted  string
-	old      bool
 }
 
-var testAt = device.At{Index: 1, Now: 1, Level: feature.Alerting}
+var testAt = device.At{Index: 1, Now: 1, Level: feature.Latest}
 
 func body(request []byte) []byte { return request[len(device.Request(anomalies.Kind, 0)):] }
 
@@ -52,7 +49,7 @@ func newService(t *testing.T) (*Service, *testCluster) {
 		}
 	}
 	return &Service{
-		Cluster: c, Level: func() uint32 { return feature.Alerting },
+		Cluster: c,
 		Earlier: func(string) []telemetry.ShardID { return []telemetry.ShardID{testShards} },
 	}, c
 }
@@ -62,9 +59,6 @@ func (c *testCluster) WithLayout(_ context.Context, read func(Layout) error) err
 }
 
 func (c *testCluster) AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func([]byte) error) error {
-	if c.old && shard == 1 {
-		return errors.ErrUnsupported
-	}
 	return Serve(ctx, &Shard{
 		Lock: &c.mu, List: c.lists[shard],
 		Owns:    func(id string) bool { return telemetry.ShardOf(id, testShards) == shard },
@@ -95,24 +89,6 @@ func (c *testCluster) AcknowledgeAll(_ context.Context, list []telemetry.Anomaly
 	return outcomes, nil
 }
 
-func (c *testCluster) Anomalies(_ context.Context, f anomalies.Filter) (all []telemetry.Anomaly, _ error) {
-	request, _ := json.Marshal(f)
-	for _, s := range c.lists {
-		var list []telemetry.Anomaly
-		response, err := s.Query(&c.mu, request)
-		if err := cmp.Or(err, json.Unmarshal(response, &list)); err != nil {
-			return nil, err
-		}
-		all = append(all, list...)
-	}
-	slices.SortFunc(all, anomalies.NewestFirst)
-	return all[:min(f.Limit, len(all))], nil
-}
-
-func (c *testCluster) Acknowledge(context.Context, string, string) error {
-	return errors.ErrUnsupported
-}
-
 // fire opens alerts among the stored ones. Only the first is critical.
 func (c *testCluster) fire(n int) (listed []telemetry.Anomaly) {
 	for i := range n {
@@ -139,20 +115,15 @@ func TestPagesMergeListsAndStoreWithoutDeletedDevices(t *testing.T) {
 }
 
 func TestIncompleteHistoryHasAWarning(t *testing.T) {
-	for name, fault := range map[string]func(*testCluster){
-		"connection refused": func(c *testCluster) { c.storeErr = errors.New("connection refused") },
-		"all nodes run":      func(c *testCluster) { c.old = true },
-	} {
-		s, c := newService(t)
-		listed := len(c.fire(oldPage + 5))
-		fault(c)
-		result, err := s.List(t.Context(), alertquery.All(10_000))
-		if err != nil || len(result.Alerts) != listed || !strings.Contains(result.Warning, name) {
-			t.Errorf("%s: %d of %d alerts, warning %q, error %v", name, len(result.Alerts), listed, result.Warning, err)
-		}
-		if sum, err := s.Summary(t.Context(), alertquery.All(0)); err != nil || sum.Open != listed {
-			t.Errorf("%s: summary %+v, error %v", name, sum, err)
-		}
+	s, c := newService(t)
+	listed := len(c.fire(2005))
+	c.storeErr = errors.New("connection refused")
+	result, err := s.List(t.Context(), alertquery.All(10_000))
+	if err != nil || len(result.Alerts) != listed || !strings.Contains(result.Warning, "connection refused") {
+		t.Errorf("%d of %d alerts, warning %q, error %v", len(result.Alerts), listed, result.Warning, err)
+	}
+	if sum, err := s.Summary(t.Context(), alertquery.All(0)); err != nil || sum.Open != listed {
+		t.Errorf("summary %+v, error %v", sum, err)
 	}
 }
 

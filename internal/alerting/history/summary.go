@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/sluice-iot/sluice/anomaly"
@@ -59,12 +58,5 @@ func (s *Service) Summary(ctx context.Context, q alertquery.Query) (alertapi.Ale
 	err := s.Cluster.WithLayout(ctx, func(l Layout) error {
 		return s.ask(ctx, opSummary, &q, l.listing(&q), func(_ telemetry.ShardID, frame []byte) error { return counts.merge(frame) })
 	})
-	if errors.Is(err, errors.ErrUnsupported) {
-		counts = newCounter()
-		err = s.eachOfOldShards(ctx, &q, func(a *telemetry.Anomaly) bool {
-			counts.count(a)
-			return true
-		})
-	}
 	return counts.AlertSummary, err
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting"
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -22,7 +21,7 @@ import (
 const (
 	// builtInName is the name that users see for alertlog.Webhook.
 	builtInName = "alerts.webhook"
-	// locateEvery also gives the senders of earlier levels the time to confirm their last events.
+	// locateEvery is the time between two searches for a node that has a Webhook.
 	locateEvery = 2 * time.Second
 )
 
@@ -104,10 +103,6 @@ func (s *Service) followWebhook(ctx context.Context) {
 		case st.Shards == 0 || !s.deps.Meta.IsLeader():
 			s.builtIn.Store(nil)
 			s.noBuiltIn.Store(false)
-		case st.Feature < feature.Alerting:
-			for s.deps.Meta.State().Feature < feature.Alerting && retry.Wait(ctx, pollEvery) {
-			}
-			retry.Wait(ctx, locateEvery)
 		default:
 			s.locateWebhook(ctx, st)
 			retry.Wait(ctx, locateEvery)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -187,7 +186,7 @@ func (s *Service) syncShard(ctx context.Context, id telemetry.ShardID) (*alertlo
 			return status, err
 		}
 		request = alertlog.SetReceivers(s.receiverIDs(status.Receivers))
-	case status.Outdated && len(status.Receivers) > 0 && s.deps.Meta.State().Feature >= feature.Alerting:
+	case status.Outdated && len(status.Receivers) > 0:
 		request = alertlog.Record(status.Receivers[0], 0, nil)
 	default:
 		return status, nil

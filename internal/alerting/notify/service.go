@@ -22,7 +22,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/catchup"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 	"github.com/sluice-iot/sluice/internal/lib/pemfile"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
@@ -115,20 +114,8 @@ func (e classified) Is(target error) bool { return target == e.class }
 func invalid(err error) error { return classified{err, device.ErrInvalid} }
 
 func (s *Service) available() error {
-	st := s.deps.Meta.State()
-	if st.Shards == 0 {
+	if s.deps.Meta.State().Shards == 0 {
 		return &apitype.UnavailableError{Reason: "the cluster is not initialised"}
-	}
-	if err := feature.Require(st.Feature, feature.Analytics, "notifications"); err != nil {
-		return classified{err, apitype.ErrConflict}
-	}
-	return nil
-}
-
-// requireAlerting refuses settings that nodes of earlier releases would ignore.
-func (s *Service) requireAlerting(used bool, what string) error {
-	if err := feature.Require(s.deps.Meta.State().Feature, feature.Alerting, what); used && err != nil {
-		return classified{err, apitype.ErrConflict}
 	}
 	return nil
 }
@@ -136,7 +123,7 @@ func (s *Service) requireAlerting(used bool, what string) error {
 // builtInReceiver returns nil if there is none, or if the leader does not respond.
 func (s *Service) builtInReceiver(ctx context.Context) *alertapi.Receiver {
 	leader := s.deps.Meta.Leader()
-	if leader == "" || s.deps.Meta.State().Feature < feature.Alerting {
+	if leader == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
@@ -196,16 +183,6 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 	if err := s.available(); err != nil {
 		return alertapi.Receiver{}, err
 	}
-	if err := feature.Require(s.deps.Meta.State().Feature, feature.Version11, "setting console_url or time_zone"); err != nil && req.ConsoleURL+req.TimeZone != "" {
-		return alertapi.Receiver{}, classified{err, apitype.ErrConflict}
-	}
-	recent := len(req.Match.Kinds)+len(req.Match.Attributes)+len(req.GroupBy) > 0 || req.GroupWait != "" || req.OAuthTokenURL != ""
-	if err := s.requireAlerting(recent, "grouping, XOAUTH2 and routes by kind or attribute"); err != nil {
-		return alertapi.Receiver{}, err
-	}
-	if err := feature.Require(s.deps.Meta.State().Feature, feature.Version11, "a budget for anomalies"); err != nil && req.AnomalyBudget != 0 {
-		return alertapi.Receiver{}, classified{err, apitype.ErrConflict}
-	}
 	var r *receiver
 	err := s.change(ctx, receiversKind, name, func(text string) (_ string, err error) {
 		req := req
@@ -214,9 +191,6 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 		}
 		if r, err = newReceiver(name, req); err != nil {
 			return "", invalid(err)
-		}
-		if err := feature.Require(s.deps.Meta.State().Feature, r.kind.level, "a receiver of type "+r.Type); err != nil {
-			return "", classified{err, apitype.ErrConflict}
 		}
 		if _, unused := pemfile.Certificates([]byte(r.CA)); len(unused) > 0 {
 			return "", invalid(fmt.Errorf("ca: %w", errors.Join(unused...)))

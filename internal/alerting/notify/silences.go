@@ -61,9 +61,6 @@ func (s *Service) CreateSilence(ctx context.Context, user string, req alertapi.S
 	if err := s.available(); err != nil {
 		return alertapi.Silence{}, err
 	}
-	if err := s.requireAlerting(len(req.Match.Kinds)+len(req.Match.Attributes) > 0, "silences by kind or attribute"); err != nil {
-		return alertapi.Silence{}, err
-	}
 	now := timeOf(s.deps.Now())
 	silence, err := newSilence(&req, now)
 	if err != nil {

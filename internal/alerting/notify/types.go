@@ -8,14 +8,11 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // receiverType describes a type of receiver.
 type receiverType struct {
 	name string
-	// level is the first feature level at which all nodes can deliver to it.
-	level uint32
 	// fields lists the settings of the transport that it uses.
 	fields []string
 	// parse validates those fields, and fills in their defaults.
@@ -38,19 +35,19 @@ type receiverType struct {
 func receiverTypes() []*receiverType {
 	return []*receiverType{
 		{
-			name: alertapi.ReceiverMail, level: feature.Analytics, fields: []string{"server", "tls", "username", "password", "from", "to", "oauth"},
+			name: alertapi.ReceiverMail, fields: []string{"server", "tls", "username", "password", "from", "to", "oauth"},
 			parse: (*receiver).parseMail, send: (*receiver).notifyByMail, timeout: mailTimeout, interval: "1m", summarizes: true,
 		},
 		{
-			name: alertapi.ReceiverSlack, level: feature.Analytics, fields: []string{"url"},
+			name: alertapi.ReceiverSlack, fields: []string{"url"},
 			parse: (*receiver).parseHTTP, send: (*receiver).notifySlack, timeout: sendTimeout, interval: "1m", summarizes: true,
 		},
 		{
-			name: alertapi.ReceiverWebhook, level: feature.Analytics, fields: []string{"url", "headers", "template", "secret", "content_type", "max_alerts"},
+			name: alertapi.ReceiverWebhook, fields: []string{"url", "headers", "template", "secret", "content_type", "max_alerts"},
 			parse: (*receiver).parseWebhook, send: (*receiver).notifyWebhook, timeout: sendTimeout, hasTotals: true,
 		},
 		{
-			name: alertapi.ReceiverAlertmanager, level: feature.Analytics, fields: []string{"url", "headers"},
+			name: alertapi.ReceiverAlertmanager, fields: []string{"url", "headers"},
 			parse: (*receiver).parseHTTP, send: (*receiver).notifyAlertmanager, timeout: sendTimeout, repeat: "1m", routes: true,
 		},
 	}

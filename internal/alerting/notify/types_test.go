@@ -11,8 +11,8 @@ import (
 
 func TestEveryTypeIsCompleteAndInTheAPI(t *testing.T) {
 	for _, kind := range receiverTypes() {
-		if kind.level == 0 || len(kind.fields) == 0 || kind.parse == nil || kind.send == nil || kind.timeout == 0 {
-			t.Errorf("the type %s lacks a level, fields, parse, send or a timeout", kind.name)
+		if len(kind.fields) == 0 || kind.parse == nil || kind.send == nil || kind.timeout == 0 {
+			t.Errorf("the type %s lacks fields, parse, send or a timeout", kind.name)
 		}
 	}
 	field, _ := reflect.TypeFor[alertapi.ReceiverSettings]().FieldByName("Type")

@@ -23,7 +23,7 @@ type Cluster interface {
 	Founder() bool
 	// Peers asks the connected nodes that belong to a cluster, and also returns how many those are.
 	Peers(ctx context.Context) (reports []Node, asked int)
-	// Leads reports whether this node is the meta leader, and the feature level allows the document.
+	// Leads reports whether this node is the meta leader.
 	Leads() bool
 	// All returns the reports of all registered nodes, or nil if one is missing.
 	All(ctx context.Context) []Node

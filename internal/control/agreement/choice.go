@@ -11,9 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 )
 
-// featureStore is the level of the meta group's features from which on the cluster has a store.
-const featureStore = 1
-
 // ErrElsewhere keeps a node from a store that is not the cluster's.
 var ErrElsewhere = errors.New("this is not the cluster's store")
 
@@ -30,7 +27,7 @@ const (
 // Choice is what a node knows of the cluster's store and of the one that its configuration names.
 // All methods may be called from any goroutine.
 type Choice struct {
-	cluster atomic.Pointer[string] // "": older nodes leave it to each; nil: not heard yet
+	cluster atomic.Pointer[string] // "": see Alone; nil: not heard yet
 	named   atomic.Pointer[string] // nil: not known yet
 	adopted atomic.Pointer[string] // see Adopt
 	known   chan struct{}          // closed when the cluster's has been heard
@@ -93,7 +90,7 @@ func (c *Choice) Admit(ctx context.Context, identity string) error {
 
 // Hear notes what the meta group says, and reports whether that is new.
 func (c *Choice) Hear(st *meta.State) (news bool) {
-	if st.Store == "" && st.Feature >= featureStore {
+	if st.Store == "" {
 		return false // it will be agreed on in a moment
 	}
 	return c.settle(st.Store)
@@ -104,10 +101,6 @@ func (c *Choice) settle(now string) (news bool) {
 	c.first.Do(func() { close(c.known) })
 	return old == nil || *old != now
 }
-
-// Mixed implements postgres.Config.Mixed: it reports whether nodes that know nothing of a common
-// store may be left in the cluster.
-func (c *Choice) Mixed() bool { return load(&c.cluster) == "" }
 
 // differs reports whether the configuration names another store than the cluster's.
 func (c *Choice) differs() bool {

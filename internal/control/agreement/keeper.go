@@ -79,7 +79,7 @@ func (k *Keeper) Run(ctx context.Context) (other bool) {
 			k.Logger.Info("switching to the cluster's new store", "store", Describe(st.Store))
 			return true
 		}
-		if k.Meta.IsLeader() && st.Feature >= featureStore && (st.Store == "" || time.Since(decided) > decideEvery) {
+		if k.Meta.IsLeader() && (st.Store == "" || time.Since(decided) > decideEvery) {
 			decided = time.Now()
 			k.decide(ctx, st)
 		}

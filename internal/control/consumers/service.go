@@ -17,8 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/feed"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -33,7 +31,6 @@ type Router interface {
 type Cluster struct {
 	Shards uint32 // that devices are hashed to
 	Groups uint32 // including those that a merge has retired, which still have records
-	Level  uint32 // feature level
 }
 
 // Config connects a Service to its node. Its functions do not block.
@@ -76,14 +73,11 @@ func (c Cluster) all() []telemetry.ShardID {
 
 // cluster returns an error unless the cluster can serve the feed.
 func (s *Service) cluster() (Cluster, error) {
-	switch c := s.cfg.Cluster(); {
-	case c.Shards == 0:
+	c := s.cfg.Cluster()
+	if c.Shards == 0 {
 		return c, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
-	case c.Level < feature.Analytics:
-		return c, fmt.Errorf("the feed needs feature level %d: %w", feature.Analytics, rpc.ErrVersion)
-	default:
-		return c, nil
 	}
+	return c, nil
 }
 
 func (s *Service) begin(consumer string) (Cluster, error) {

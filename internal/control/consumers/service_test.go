@@ -16,7 +16,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device/feed"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -33,7 +32,7 @@ func TestAlarmPrecedesTheLoss(t *testing.T) {
 		const retention = 10 * time.Minute
 		received := time.Now()
 		s := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), Config{
-			Cluster:   func() Cluster { return Cluster{Shards: 3, Groups: 3, Level: feature.Analytics} },
+			Cluster:   func() Cluster { return Cluster{Shards: 3, Groups: 3} },
 			Leads:     func(id telemetry.ShardID) bool { return id < 2 },
 			Retention: func() time.Duration { return retention },
 		}, routerFunc(func(telemetry.ShardID, tail.Request) (tail.Response, error) {
@@ -62,7 +61,7 @@ func TestAlarmPrecedesTheLoss(t *testing.T) {
 
 func TestUnavailableShardDelaysOnlyItsOwnRecords(t *testing.T) {
 	s := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), Config{
-		Cluster: func() Cluster { return Cluster{Shards: 2, Groups: 2, Level: feature.Analytics} },
+		Cluster: func() Cluster { return Cluster{Shards: 2, Groups: 2} },
 	}, routerFunc(func(id telemetry.ShardID, q tail.Request) (tail.Response, error) {
 		switch {
 		case id == 0:
@@ -84,7 +83,7 @@ func TestUnavailableShardDelaysOnlyItsOwnRecords(t *testing.T) {
 func TestMovedDeviceKeepsItsOrder(t *testing.T) {
 	// Shard 1 has the device's first three readings. A merge at entry 3 has moved it to shard 0, which has the next three.
 	s := New(slog.New(slog.DiscardHandler), prometheus.NewRegistry(), Config{
-		Cluster: func() Cluster { return Cluster{Shards: 1, Groups: 2, Level: feature.Analytics} },
+		Cluster: func() Cluster { return Cluster{Shards: 1, Groups: 2} },
 	}, routerFunc(func(id telemetry.ShardID, q tail.Request) (tail.Response, error) {
 		first, last := []uint64{3, 0}[id], []uint64{6, 3}[id]
 		a := tail.Response{Position: feed.Position{Index: max(q.Position.Index, first), Epoch: 1}}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // Kind is a sort of change, of which there is one at a time.
@@ -168,9 +167,6 @@ func (v *View) alone(kind Kind, own func(*Change) bool) error {
 // Begin announces a change, or renews the one with the same ID, and commits commands with that.
 func (g *Guard) Begin(ctx context.Context, c Change, commands ...meta.Command) error {
 	return g.Do(ctx, func(v *View) ([]meta.Command, error) {
-		if c.Kind == Pause && v.State.Feature < feature.Operations {
-			return nil, refuse("finish the upgrade with `sluice cluster upgrade`", "nodes running the previous release would ignore a pause")
-		}
 		c.Since = v.Now.UTC().Truncate(time.Second)
 		if old, ok := v.announced(c.Kind); ok && old.ID == c.ID {
 			c.Since = old.Since

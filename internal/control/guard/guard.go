@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -67,17 +66,9 @@ func (g *Guard) Do(ctx context.Context, judge func(*View) ([]meta.Command, error
 }
 
 func (g *Guard) commit(ctx context.Context, st *meta.State, commands []meta.Command) error {
-	if st.Feature >= feature.Operations {
-		c := meta.Guarded{Expect: st.Decisions, ID: rand.Text(), Commands: commands}
-		if len(st.Moves) == 0 {
-			c.Table = st.TableVersion
-		}
-		return g.Commit(ctx, c)
+	c := meta.Guarded{Expect: st.Decisions, ID: rand.Text(), Commands: commands}
+	if len(st.Moves) == 0 {
+		c.Table = st.TableVersion
 	}
-	for _, c := range commands {
-		if err := g.Commit(ctx, c); err != nil {
-			return err
-		}
-	}
-	return nil
+	return g.Commit(ctx, c)
 }

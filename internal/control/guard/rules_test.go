@@ -17,7 +17,7 @@ import (
 
 // viewOf is a cluster at rest: node ni is in the zone of letter i, and up to five vote, led by n0.
 func viewOf(zones string, changes ...func(*View)) *View {
-	st := &meta.State{ClusterID: "C", Shards: 24, Replicas: 3, Feature: feature.Operations, Nodes: map[telemetry.NodeID]meta.Node{}}
+	st := &meta.State{ClusterID: "C", Shards: 24, Replicas: 3, Feature: feature.Latest, Nodes: map[telemetry.NodeID]meta.Node{}}
 	v := &View{State: st, Now: time.Unix(1e9, 0), Present: map[telemetry.NodeID]bool{}, Voting: map[telemetry.ShardID][]telemetry.NodeID{}, Leader: "n0"}
 	for _, zone := range zones {
 		joined(zone)(v)

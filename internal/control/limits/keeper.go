@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -89,9 +88,6 @@ func (k *Keeper) update(ctx context.Context, node Node) (next document, _ error)
 			return next, err
 		}
 		k.synced = true
-	}
-	if node.Group.State().Feature < feature.Version12 {
-		return document{InForce: &k.own}, nil
 	}
 	edit := func(old string) (string, error) {
 		var ids []telemetry.NodeID

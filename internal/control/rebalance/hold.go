@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -49,8 +48,5 @@ func (h Hold) mask(st *meta.State, shards Health) Health {
 
 // yielding makes a move fail if an operator has decided something since the state that it was planned for.
 func yielding(st *meta.State, c meta.StartMove) meta.Command {
-	if st.Feature < feature.Operations {
-		return c
-	}
 	return meta.Guarded{Expect: st.Decisions, Commands: []meta.Command{c}}
 }

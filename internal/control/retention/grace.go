@@ -24,7 +24,7 @@ type Shards interface {
 	QueryAll(ctx context.Context, kind device.Kind, request []byte, some ...telemetry.ShardID) (map[telemetry.ShardID][]byte, error)
 }
 
-// ReadSpared needs feature.Version12.
+// ReadSpared asks all shards for the devices that are in a period of grace.
 func ReadSpared(ctx context.Context, shards Shards) (Spared, error) {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()

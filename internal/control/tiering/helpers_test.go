@@ -20,7 +20,6 @@ import (
 	parquetgo "github.com/parquet-go/parquet-go"
 
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
@@ -135,7 +134,6 @@ func (w *world) cache(dir string) *rangecache.Cache {
 func (w *world) worker(deps Deps) *Worker {
 	deps.Bucket, deps.Fleet = w.bucket, noFleet{}
 	deps.Cluster = func() string { return w.cluster }
-	deps.Level = func() uint32 { return feature.Latest }
 	deps.Hold = func(context.Context) error { return nil }
 	deps.CheckRetention = func(context.Context) error { return w.mismatch }
 	worker := New(quiet, nil, w.cfg, deps)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store/archive"
@@ -71,11 +70,6 @@ func (j *job) noteAlarms() {
 
 // Alarms returns the alarms of the catalogs that this node leads.
 func (w *Worker) Alarms() (out []alarm.Alarm) {
-	if level := w.Level(); w.cfg.LocalRetention > 0 && level > 0 {
-		if err := feature.Require(level, feature.Tiering, "store.local_retention"); err != nil {
-			return []alarm.Alarm{alarm.New(alarm.TierFailing, "", err.Error())}
-		}
-	}
 	led := w.Catalogs.Led()
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,7 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
@@ -72,8 +71,6 @@ type Deps struct {
 	Database *postgres.DB   // nil with the embedded store
 	Fleet    retention.Fleet
 	Cluster  func() string
-	// Level returns the feature level of the cluster.
-	Level func() uint32
 	// Hold fails while rows must stay where they are.
 	Hold func(context.Context) error
 	// CheckRetention fails if nodes differ in their retention, so that a mistake on one does not remove the only copy.
@@ -130,7 +127,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, deps Deps) 
 // Manages reports whether the objects of a shard belong to the tier, and not to the plain archive.
 func (w *Worker) Manages(ctx context.Context, id telemetry.ShardID) bool {
 	if w.cfg.LocalRetention > 0 {
-		return w.Level() >= feature.Tiering
+		return true
 	}
 	c, err := w.Catalogs.Catalog(ctx, id)
 	return err == nil && c.Enabled()

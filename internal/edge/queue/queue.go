@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/disklog"
 	"github.com/sluice-iot/sluice/internal/edge/edgeclock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -52,7 +51,7 @@ func Open(ctx context.Context, logger *slog.Logger, cfg Config, deps Deps) (*Que
 	q.journal = &journal{
 		log: log, outbox: q.Outbox, space: q.space, pending: newSignal(), written: newSignal(), scanner: telemetry.NewScanner(), next: newCommit(),
 	}
-	q.journal.stamper.Level = func() uint32 { return feature.Edge }
+	q.journal.stamper.Agent = true
 	q.worker = &worker{
 		logger: logger, log: log, journal: q.journal, outbox: q.Outbox, space: q.space, deps: deps, calls: make(chan func(context.Context) error),
 	}

@@ -23,8 +23,8 @@ func TestLevelsAndRoomFollowUseWithHysteresis(t *testing.T) {
 	} {
 		got := m.evaluate(want.used, 4)
 		m.publish(got)
-		if got.level != want.level || got.room != want.room || (m.Alarm(true) == "") != (want.level == OK) {
-			t.Errorf("state %+v with alarm %q, want %+v", *got, m.Alarm(true), want)
+		if got.level != want.level || got.room != want.room || (m.Alarm() == "") != (want.level == OK) {
+			t.Errorf("state %+v with alarm %q, want %+v", *got, m.Alarm(), want)
 		}
 	}
 	for _, limit := range []int64{0, 16 << 30} {

@@ -121,18 +121,14 @@ func (m *Meter) Room() (Room, time.Time) {
 	return s.room, s.at
 }
 
-// Alarm returns the node's alarm, or "". enforced says whether the cluster's feature level allows refusals.
-func (m *Meter) Alarm(enforced bool) string {
+// Alarm returns the node's alarm, or "".
+func (m *Meter) Alarm() string {
 	s := m.state.Load()
 	if s.level == OK {
 		return ""
 	}
-	consequence := consequences[s.level]
-	if !enforced {
-		consequence = "growth is not refused until the cluster's feature level is raised"
-	}
 	return fmt.Sprintf("its memory is %d%% full (%d of %d MiB): %s; %s: delete unneeded devices or sessions, or add memory or nodes",
-		100*s.used/m.limit, s.used>>20, m.limit>>20, consequence, *m.consumers.Load())
+		100*s.used/m.limit, s.used>>20, m.limit>>20, consequences[s.level], *m.consumers.Load())
 }
 
 // Run measures until ctx ends.

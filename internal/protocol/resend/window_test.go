@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
@@ -26,9 +25,7 @@ type cluster struct {
 }
 
 func newCluster() *cluster {
-	c := &cluster{shards: map[byte]*resend.Window{}, now: 1e15}
-	c.stamper.Level = func() uint32 { return feature.Latest }
-	return c
+	return &cluster{shards: map[byte]*resend.Window{}, now: 1e15}
 }
 
 type connection struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// AddChanges keeps the absences of values, and the order of readings with one timestamp. Stamp includes it from feature.Version11.
+// AddChanges keeps the absences of values, and the order of readings with one timestamp. Stamp includes it, except for an agent.
 func AddChanges(pub *telemetry.Publish, msgs []telemetry.Message) {
 	markAbsent(msgs)
 	keepOrder(pub, msgs)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -13,17 +12,10 @@ func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	needed := false
 	for i := range msgs {
 		m := &msgs[i]
-		m.Derived = m.Derived && s.Level != nil && s.Level() >= feature.Derived
 		s.uptimes.follow(m)
 		needed = needed || len(m.Marked) > 0 || m.Backfill != telemetry.Live || m.HasUptime()
 	}
 	if !needed {
-		return
-	}
-	if s.Level == nil || s.Level() < feature.Marks {
-		for i := range msgs {
-			dropMarks(&msgs[i])
-		}
 		return
 	}
 	for i := range msgs {
@@ -31,23 +23,6 @@ func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 	}
 	if !strings.HasPrefix(pub.Client, telemetry.ImportClientPrefix) {
 		s.placeUptimes(msgs)
-	}
-}
-
-// dropMarks reduces a message to the parts that the previous release reads. Like that release, it keeps texts only as
-// attributes and stores bad numbers unmarked.
-func dropMarks(m *telemetry.Message) {
-	m.Backfill = telemetry.Live
-	for _, r := range m.Marked {
-		switch k := telemetry.ParseKey(r.Sensor); {
-		case k.Status == telemetry.StatusGood:
-			continue
-		case k.IsText:
-			m.Nulls++
-		default:
-			m.Readings = append(m.Readings, telemetry.Reading{Sensor: k.Sensor, Value: r.Value})
-		}
-		m.Note = "quality is not stored yet: " + feature.Remedy
 	}
 }
 

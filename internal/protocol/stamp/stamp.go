@@ -7,14 +7,14 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Stamper never assigns the same time twice. It is safe for concurrent use.
 type Stamper struct {
-	// Level returns the feature level of the log; nil means 0.
-	Level func() uint32
+	// Agent selects the format of an edge agent's queue. Its messages get neither AddPackets nor AddChanges, and lose the full
+	// names of shortened sensors.
+	Agent bool
 
 	clock   atomic.Int64 // the latest time given by tick
 	uptimes uptimes
@@ -24,18 +24,15 @@ type Stamper struct {
 func (s *Stamper) Stamp(pub *telemetry.Publish, msgs []telemetry.Message) {
 	s.mark(pub, msgs)
 	s.identify(pub, msgs)
-	if s.Level != nil && s.Level() >= feature.PacketReuse {
-		AddPackets(pub, msgs)
-	}
-	if s.Level != nil && s.Level() >= feature.Version11 {
-		AddChanges(pub, msgs)
-	}
-	if s.Level == nil || s.Level() < feature.Safeguards {
+	if s.Agent {
 		dropFullNames(msgs)
+		return
 	}
+	AddPackets(pub, msgs)
+	AddChanges(pub, msgs)
 }
 
-// dropFullNames removes the full names of shortened sensors, which the previous release would store as attributes.
+// dropFullNames removes the full names of shortened sensors, which the components of an agent would store as attributes.
 func dropFullNames(msgs []telemetry.Message) {
 	isFullName := func(a telemetry.Attribute) bool { return telemetry.IsFullName(a.Key) }
 	for i := range msgs {

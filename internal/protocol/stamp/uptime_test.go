@@ -3,13 +3,12 @@ package stamp
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestMillisecondsSinceBootStayWithoutAClock(t *testing.T) {
 	const second, boot = 1_000_000, 1_769_000_000 * 1_000_000
-	s := Stamper{Level: func() uint32 { return feature.Latest }}
+	var s Stamper
 	send := func(device string, timestamp, received int64) telemetry.Message {
 		msgs := []telemetry.Message{{Device: device, Time: timestamp, Received: received}}
 		s.Stamp(&telemetry.Publish{}, msgs)

@@ -20,7 +20,7 @@ type Query struct {
 	Calendar *Calendar // replaces Step
 	Fill     Fill
 	MaxHold  int64 // 0 holds a reading until the next one
-	// Declared is in the order of precedence. It is empty below feature.Version11.
+	// Declared is in the order of precedence.
 	Declared []sensor.Declaration `json:",omitempty"`
 	// Version11 lets names select their tagged series, and uses the pieces of rollups. It needs feature.Version11.
 	Version11 bool `json:",omitempty"`

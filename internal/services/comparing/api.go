@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/model/peers"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -80,10 +79,7 @@ func (s *Service) List(ctx context.Context) (list []v1.Peers, err error) {
 }
 
 // change runs a change of the settings, and classifies its error.
-func (s *Service) change(subject string, do func() error) error {
-	if err := feature.Require(s.Level(), feature.Detection, subject); err != nil {
-		return fmt.Errorf("%w: %w", v1.ErrConflict, err)
-	}
+func (s *Service) change(do func() error) error {
 	err := do()
 	if !errors.Is(err, v1.ErrInvalid) && (errors.Is(err, device.ErrInvalid) || errors.As(err, new(*settings.InvalidError))) {
 		return fmt.Errorf("%w: %w", v1.ErrInvalid, err)
@@ -96,12 +92,12 @@ func (s *Service) Set(ctx context.Context, name string, c v1.PeerComparison) err
 	if _, err := filter.ParseSelector(c.Where); err != nil && c.Where != "" {
 		return fmt.Errorf("%w: where: %w", v1.ErrInvalid, err)
 	}
-	return s.change("comparisons with peers", func() error { return s.Control.SetComparison(ctx, name, new(peers.Comparison(c))) })
+	return s.change(func() error { return s.Control.SetComparison(ctx, name, new(peers.Comparison(c))) })
 }
 
 // SetMinChange implements api.Peers.
 func (s *Service) SetMinChange(ctx context.Context, sensor string, change float64) error {
-	return s.change("minimum changes", func() error { return s.Control.SetMinChange(ctx, sensor, change) })
+	return s.change(func() error { return s.Control.SetMinChange(ctx, sensor, change) })
 }
 
 // Delete implements api.Peers. A repeated call still closes the alerts that a failed one has left.

@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/model/peers"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
@@ -53,7 +52,6 @@ type Deps struct {
 	Leads    func() bool                // whether this node runs the comparisons
 	Peers    func() []string            // the reachable nodes, including this one
 	Sensors  *sensor.Registry           // may be nil
-	Level    func() uint32
 }
 
 // Service runs the comparisons and implements api.Peers.
@@ -176,9 +174,7 @@ func (s *Service) closeAll(ctx context.Context, name string) error {
 	list = slices.DeleteFunc(list, func(a telemetry.Anomaly) bool { return a.Closed != 0 })
 	for i := range list {
 		list[i].Closed = now()
-		if s.Level() >= feature.Version11 {
-			list[i].EndReason = telemetry.EndRuleDeleted
-		}
+		list[i].EndReason = telemetry.EndRuleDeleted
 	}
 	return s.post(ctx, list)
 }

@@ -10,7 +10,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
@@ -31,7 +30,6 @@ type Documents interface {
 // Cluster is the state of the cluster that sources depend on.
 type Cluster struct {
 	ID       string    // changes with every restore
-	Level    uint32    // feature level
 	Restored time.Time // zero unless the cluster was restored from a backup
 }
 
@@ -154,7 +152,7 @@ func (w *worker) saveCheckpoint(ctx context.Context, timeout time.Duration) erro
 	c := w.checkpoint
 	w.mu.Unlock()
 	text, err := json.Marshal(c)
-	if err != nil || string(text) == w.saved || w.deps.Cluster().Level < feature.Safeguards {
+	if err != nil || string(text) == w.saved {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

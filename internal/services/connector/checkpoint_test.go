@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -66,7 +65,7 @@ func eachInput(t *testing.T, test func(*testing.T, testInput)) {
 	t.Run("NATS", func(t *testing.T) { t.Parallel(); test(t, natsInput(t, "")) })
 }
 
-var restoredCluster = Cluster{ID: "restored", Level: feature.Safeguards, Restored: time.Now()}
+var restoredCluster = Cluster{ID: "restored", Restored: time.Now()}
 
 // burst has no timestamps, and so many messages that it moves the times of the next record.
 const burstMessages = 2000
@@ -171,14 +170,11 @@ func TestCheckpointOfAReplacedInputSkipsNothing(t *testing.T) {
 	})
 }
 
-func TestRestoreBelowTheFeatureLevelRaisesAnAlarm(t *testing.T) {
+func TestRestoreWithoutAPositionRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
-	n := startNodeOf(t, Cluster{ID: "restored", Level: feature.Safeguards - 1, Restored: time.Now().Add(time.Hour)}, "")
+	n := startNodeOf(t, Cluster{ID: "restored", Restored: time.Now().Add(time.Hour)}, "")
 	n.set(v1.ConnectorSource, kafkaInput(t).cfg)
 	n.awaitAlarm("the backup has no position")
-	if got := n.checkpoint(); got != "" {
-		t.Errorf("got checkpoint %s", got)
-	}
 }
 
 func TestWorkQueueRaisesAnAlarmAfterARestoreButNotAfterACrash(t *testing.T) {

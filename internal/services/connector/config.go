@@ -18,7 +18,6 @@ import (
 	"github.com/nats-io/nkeys"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (
@@ -182,17 +181,6 @@ func (d *definition) sameTarget(other *definition) bool {
 func (d *definition) collidesWith(other *definition) bool {
 	sinks := d.direction == v1.ConnectorSink && other.direction == v1.ConnectorSink
 	return sinks && d.Type == v1.ConnectorNATS && d.name != other.name && d.sameTarget(other)
-}
-
-// requireLevel refuses the fields that nodes of an earlier release cannot read.
-func (d *definition) requireLevel(level uint32) error {
-	if d.Type == v1.ConnectorMQTT {
-		return feature.Require(level, feature.Version12, "MQTT sources")
-	}
-	if d.Compression+d.Domain != "" || d.SASL == saslOAuth || d.SASL == saslIAM {
-		return feature.Require(level, feature.Safeguards, "connectors with compression, domain, oauthbearer or aws-msk-iam")
-	}
-	return feature.Require(level, feature.Analytics, "connectors")
 }
 
 func (d *definition) group() string { return cmp.Or(d.Group, "sluice-"+d.stateName()) }

@@ -25,7 +25,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/mapping"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -67,7 +66,7 @@ func (d *testDocuments) Change(ctx context.Context, kind, name string, edit func
 }
 
 func startNode(t *testing.T) *testNode {
-	return startNodeOf(t, Cluster{ID: "original", Level: feature.Safeguards}, "")
+	return startNodeOf(t, Cluster{ID: "original"}, "")
 }
 
 func startNodeOf(t *testing.T, cluster Cluster, checkpoint string) *testNode {

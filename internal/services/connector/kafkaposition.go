@@ -11,8 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (
@@ -40,11 +38,7 @@ type groupOffset struct {
 }
 
 func offsetMetadata(clock int64, c Cluster) string {
-	text := metadataPrefix + strconv.FormatInt(clock, 10)
-	if c.Level >= feature.Safeguards {
-		text += ":" + c.ID
-	}
-	return text
+	return metadataPrefix + strconv.FormatInt(clock, 10) + ":" + c.ID
 }
 
 func groupOffsetOf(p *kmsg.OffsetFetchResponseTopicPartition) groupOffset {

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 func (n *testNode) awaitNotice(text string) {
@@ -92,7 +91,7 @@ func TestKafkaSourceNamesTheClusterThatUsedItsGroup(t *testing.T) {
 	trial.set(v1.ConnectorSource, cfg)
 	trial.awaitRecords(1)
 	trial.disown()
-	n := startNodeOf(t, Cluster{ID: "production", Level: feature.Safeguards}, "")
+	n := startNodeOf(t, Cluster{ID: "production"}, "")
 	n.set(v1.ConnectorSource, cfg)
 	n.awaitNotice("another cluster (original)")
 }

@@ -14,7 +14,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/natstest"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // startSink runs a sink whose feed has readings of one device.
@@ -150,13 +149,13 @@ func TestNATSSinkSharesAReplicatedStreamWithAnotherPublisher(t *testing.T) {
 	}
 }
 
-func TestPutRefusesASecondSinkOnAStreamAndFieldsOfALaterLevel(t *testing.T) {
+func TestPutRefusesASecondSinkOnAStream(t *testing.T) {
 	t.Parallel()
-	s := Service{Settings: &testDocuments{}, Feed: &testFeed{}, Level: func() uint32 { return feature.Safeguards - 1 }}
+	s := Service{Settings: &testDocuments{}, Feed: &testFeed{}}
 	for _, c := range []struct {
 		name, stream, domain string
 		want                 error
-	}{{"a", "OUT", "", nil}, {"a", "OUT", "", nil}, {"b", "OTHER", "", nil}, {"b", "OUT", "", v1.ErrInvalid}, {"c", "OUT", "site", v1.ErrConflict}} {
+	}{{"a", "OUT", "", nil}, {"a", "OUT", "", nil}, {"b", "OTHER", "", nil}, {"b", "OUT", "", v1.ErrInvalid}, {"c", "OUT", "site", nil}} {
 		cfg := v1.ConnectorConfig{Type: v1.ConnectorNATS, Servers: []string{"n:4222"}, Stream: c.stream, Domain: c.domain, Subject: c.name}
 		if _, err := s.Put(t.Context(), v1.ConnectorSink, c.name, cfg); !errors.Is(err, c.want) {
 			t.Errorf("%+v: got %v", c, err)

@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/control/consumers"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 )
 
@@ -38,7 +37,6 @@ type Service struct {
 	Feed     Feed
 	Nodes    *noderpc.Nodes
 	Peers    func() []string // the reachable nodes, including this one
-	Level    func() uint32   // the cluster's feature level
 }
 
 // List implements api.Connectors.
@@ -81,9 +79,6 @@ func (s *Service) Put(ctx context.Context, direction v1.ConnectorDirection, name
 	now := clock.Now()
 	d := &definition{id: id{direction, name}, ConnectorConfig: cfg, Updated: v1.Time(now.UnixMicro())}
 	d.Origin = origin.For(s.Settings.Texts(ctx, kind(direction)), name)
-	if err := d.requireLevel(s.Level()); err != nil {
-		return v1.Connector{}, requestError{err, v1.ErrConflict}
-	}
 	if err := cmp.Or(d.validate(), s.checkStreamIsFree(ctx, d)); err != nil {
 		return v1.Connector{}, requestError{err, v1.ErrInvalid}
 	}
@@ -149,7 +144,7 @@ func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, n
 		return "", nil
 	})
 	known := err == nil || errors.Is(err, v1.ErrNotFound)
-	if known && direction == v1.ConnectorSource && s.Level() >= feature.Safeguards {
+	if known && direction == v1.ConnectorSource {
 		return settings.AfterCommit(ctx, func(ctx context.Context) error { // checkpoints change too often to be part of a transaction
 			if inUse(ctx) {
 				return err
@@ -157,7 +152,7 @@ func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, n
 			return cmp.Or(s.Settings.Change(ctx, settings.Checkpoints, d.stateName(), func(string) (string, error) { return "", nil }), err)
 		})
 	}
-	if !known || direction != v1.ConnectorSink || !validName.MatchString(name) || s.Level() < feature.Analytics {
+	if !known || direction != v1.ConnectorSink || !validName.MatchString(name) {
 		return err
 	}
 	return settings.AfterCommit(ctx, func(ctx context.Context) error {

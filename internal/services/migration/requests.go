@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/store/postgres"
 )
@@ -137,9 +136,6 @@ func (s *Service) begin(ctx context.Context, r *record, url, target string) erro
 		return conflict("%w", errUsed)
 	case found.Readings && !found.Transferred:
 		return conflict("%s already has readings: use an empty database or schema", agreement.Describe(target))
-	}
-	if err := feature.Require(s.deps.Meta.State().Feature, feature.Safeguards, "moving to a database"); err != nil {
-		return conflict("%w", err)
 	}
 	next := record{Phase: v1.MigrationCopying, Target: target, Started: clock.Now().UTC(), Confirmed: r.Confirmed, version: r.version}
 	if !found.Transferred {

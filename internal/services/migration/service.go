@@ -140,6 +140,7 @@ func (s *Service) open(url, target string) (*postgres.DB, error) {
 	cfg := s.cfg.Database
 	cfg.URL, cfg.Conns = url, shardsAtOnce+2 // reports need a connection during the comparison
 	cfg.Retention = 0                        // dropped chunks would fail the comparison
+	cfg.TransferTarget = true
 	cfg.Cluster = func() string { return s.deps.Meta.State().ClusterID }
 	cfg.Admit = func(_ context.Context, identity string) error {
 		if own := agreement.Database(identity); !agreement.Same(own, target) {

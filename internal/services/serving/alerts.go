@@ -9,7 +9,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -33,7 +32,7 @@ func (w *worker) alert(ctx context.Context, devices []*device) error {
 			return err
 		}
 		for _, a := range slices.Concat(past, live) {
-			if d.importedAt(a.Opened) && w.Level() >= feature.Derived {
+			if d.importedAt(a.Opened) {
 				quiet = append(quiet, *a)
 			} else {
 				notifying = append(notifying, *a)

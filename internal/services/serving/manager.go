@@ -60,8 +60,8 @@ type Deps struct {
 	Sensors  *sensor.Registry // may be nil
 	// Publish has the contract of ingest.Pipeline.Publish.
 	Publish func(*telemetry.Publish, func(telemetry.Result))
-	// ShardCount and Level, the cluster's feature level, do not block.
-	ShardCount, Level func() uint32
+	// ShardCount does not block.
+	ShardCount func() uint32
 }
 
 func (d *Deps) readFile(ctx context.Context, v *version) ([]byte, error) {

@@ -18,8 +18,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 )
 
@@ -124,9 +122,6 @@ func (s *Service) change(ctx context.Context, name string, create bool, edit fun
 
 // Add implements api.Models.
 func (s *Service) Add(ctx context.Context, name string, file []byte, spec v1.ModelSpec, note string) (v1.ModelVersion, error) {
-	if err := feature.Require(s.Level(), feature.Prediction, "trained models"); err != nil {
-		return v1.ModelVersion{}, statusError{err, v1.ErrConflict}
-	}
 	if err := CheckName(name); err != nil {
 		return v1.ModelVersion{}, statusError{err, v1.ErrInvalid}
 	}
@@ -136,11 +131,6 @@ func (s *Service) Add(ctx context.Context, name string, file []byte, spec v1.Mod
 	model, err := scoring.Load(file, scoring.Spec(spec))
 	if err != nil {
 		return v1.ModelVersion{}, statusError{err, v1.ErrInvalid}
-	}
-	if model.Kind == scoring.KindDetector && !baseline.IsFirstVersion(file) {
-		if err := feature.Require(s.Level(), feature.Derived, "a detector that this release has trained"); err != nil {
-			return v1.ModelVersion{}, statusError{err, v1.ErrConflict}
-		}
 	}
 	ref, err := s.Files.Put(ctx, blob.Ref{SHA256: fmt.Sprintf("%x", sha256.Sum256(file)), Size: int64(len(file))}, bytes.NewReader(file))
 	if err != nil {

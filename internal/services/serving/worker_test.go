@@ -18,7 +18,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/model/baseline"
 	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
@@ -180,7 +179,7 @@ func (r *rig) restart() {
 	doc := &document{name: "m", Kind: scoring.KindDetector, Assignments: []v1.ModelAssignment{{Version: 1}}}
 	_ = doc.add(doc.Kind, version{ModelVersion: v1.ModelVersion{ModelSpec: v1.ModelSpec(detector().Spec)}})
 	r.text, _ = doc.text()
-	w := newWorker(r.manager, &Deps{Settings: r.shard, Shards: r.shard, Publish: r.publish, Level: func() uint32 { return feature.Latest }}, "m", nil)
+	w := newWorker(r.manager, &Deps{Settings: r.shard, Shards: r.shard, Publish: r.publish}, "m", nil)
 	w.Sensors = &r.sensors
 	w.text, w.doc, w.series, w.models = r.text, doc, doc.series(), map[int]*scoring.Model{1: detector()}
 	r.worker, r.position, r.calls = w, r.committed, -1

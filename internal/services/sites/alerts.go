@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -34,7 +33,6 @@ func (s *Service) serveAlert(ctx context.Context, c *Conn, r *broker.Request) er
 		}
 		return &broker.Refusal{Code: codeNotAuthorized, Reason: c.foreign(a.Anomaly.Device)}
 	}
-	a.Announced = a.Announced && s.deps.Level() >= feature.Safeguards
 	weight := int64(1)
 	if a.Inventory {
 		weight = connAlertsMax

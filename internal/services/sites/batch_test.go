@@ -13,7 +13,6 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -209,7 +208,6 @@ func TestOnlyARefillOmitsDeletedReadings(t *testing.T) {
 		e.Add(&edgeproto.Message{Message: withSensors("t"), Refill: refill})
 		e.Add(&edgeproto.Message{Message: withSensors("t", "h"), Refill: refill})
 		c := testConn(t, nil)
-		c.service.deps.Level = func() uint32 { return feature.Latest }
 		c.service.deps.RangeDeletions = func(context.Context, []string) (map[string]telemetry.RangeDeletions, error) {
 			return map[string]telemetry.RangeDeletions{"p1-a": {{Device: "p1-a", Sensor: "t", To: testNow, Received: testNow - 1}}}, nil
 		}

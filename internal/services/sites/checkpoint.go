@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 
@@ -23,14 +22,14 @@ type checkpoint struct {
 
 // markCheck handles the mark of one status.
 type markCheck struct {
-	mark        []byte // nil if the agent or the feature level has no marks
+	mark        []byte // nil if the agent has no marks
 	destination edgeproto.Destination
 	histories   histories // nil if a shard is unavailable, which must not keep the site offline
 	compared    []byte    // the positions at the connection's previous check
 }
 
 func (s *Service) newMarkCheck(ctx context.Context, c *Conn, mark []byte) markCheck {
-	if len(mark) == 0 || len(mark) > markBytesMax || s.deps.Level() < feature.Safeguards {
+	if len(mark) == 0 || len(mark) > markBytesMax {
 		return markCheck{}
 	}
 	h, err := s.histories(ctx)

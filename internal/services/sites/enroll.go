@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // claim lets one gateway enroll. It is part of the site, so a new code or a deletion revokes it.
@@ -31,9 +30,6 @@ func digest(b []byte) string {
 }
 
 func (s *Service) newClaim(ctx context.Context, id string, req *v1.SiteCodeRequest) (c claim, out v1.SiteEnrollment, err error) {
-	if err := feature.Require(s.deps.Level(), feature.Edge, "edge sites"); err != nil {
-		return c, out, fmt.Errorf("%w: %w", err, v1.ErrConflict)
-	}
 	validity := day
 	if err := setDuration(&validity, "expires", req.Expires, time.Second); err != nil {
 		return c, out, err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -13,7 +12,7 @@ import (
 // whatever arrives after a deletion, as a correction. But a refill was acknowledged before: each of its readings either preceded the
 // deletion, or is stored already. That does not hold if the cluster has gone back in time since the deletion, so those are ignored.
 func (s *Service) omitDeleted(ctx context.Context, b *batch) error {
-	if !b.refill || s.deps.RangeDeletions == nil || s.deps.Level() < feature.Version12 {
+	if !b.refill || s.deps.RangeDeletions == nil {
 		return nil
 	}
 	var ids []string

@@ -49,7 +49,6 @@ type Deps struct {
 	Peers      func() []string // the reachable nodes, including this one
 	IsLeader   func() bool     // of the meta group
 	ShardCount func() uint32
-	Level      func() uint32
 	ClusterID  func() string
 	// WatchesInputs reports whether some rule raises alerts for lost inputs. nil means that none does.
 	WatchesInputs func() bool

@@ -13,7 +13,7 @@ var (
 	newKey = Key{ID: strings.Repeat("b", idBytes), Secret: [32]byte{2}}
 )
 
-func ring(keys ...Key) *Keyring { return NewKeyring(keys, func() bool { return true }) }
+func ring(keys ...Key) *Keyring { return NewKeyring(keys, true) }
 
 func TestStreamRoundTripsAndRejectsChanges(t *testing.T) {
 	for _, size := range []int{0, 1, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3 * chunkBytes} {

@@ -20,11 +20,11 @@ type Key struct {
 // Keyring has the operator keys of a node. A nil Keyring has none, and writes plain text.
 type Keyring struct {
 	keys    []Key
-	encrypt func() bool
+	encrypt bool
 }
 
-// NewKeyring returns a keyring that reads with all keys, and writes with the first one while encrypt returns true.
-func NewKeyring(keys []Key, encrypt func() bool) *Keyring {
+// NewKeyring returns a keyring that reads with all keys, and writes with the first one if encrypt is set.
+func NewKeyring(keys []Key, encrypt bool) *Keyring {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -46,7 +46,7 @@ func Of(log any) *Keyring {
 
 // Current is the id of the key that new files get, "" for plain text.
 func (k *Keyring) Current() string {
-	if k == nil || !k.encrypt() {
+	if k == nil || !k.encrypt {
 		return ""
 	}
 	return k.keys[0].ID

@@ -24,7 +24,7 @@ func TimingPart(at int64, t Timing) Summary {
 	return s
 }
 
-// Timing returns that of a piece. It is zero in a rollup from before feature.Version11.
+// Timing returns that of a piece. It is zero in a rollup that version 1.0 has stored.
 func (s *Summary) Timing() Timing {
 	if s.Detail == nil {
 		return Timing{}
@@ -46,7 +46,7 @@ func JoinPieces(parts []Summary) []Summary {
 		return cmp.Or(cmp.Compare(a.FirstTime, b.FirstTime), cmp.Compare(b.Timing().Length, a.Timing().Length))
 	})
 	pieces, end := parts[:0], int64(0)
-	whole := false // a part from before feature.Version11 may stand for readings anywhere in the hour
+	whole := false // a part that version 1.0 has stored may stand for readings anywhere in the hour
 	for _, part := range parts {
 		last := max(part.LastTime, part.FirstTime+part.Timing().Length)
 		if n := len(pieces); n > 0 && part.FirstTime <= end {

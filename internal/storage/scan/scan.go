@@ -26,7 +26,7 @@ type Request struct {
 	Details bool
 	// Rollups adds the hourly rollups of expired readings, for every hour that overlaps the range.
 	Rollups bool
-	// Pieces adds Summary.Detail to rollups, and the rollups of the marked readings in Include. It needs feature.Version11.
+	// Pieces adds Summary.Detail to rollups, and the rollups of the marked readings in Include.
 	Pieces bool
 	// Buckets, unless nil, lets a store replace good numbers by summaries that each lie within one bucket. It returns
 	// the bucket that contains a time.

@@ -183,7 +183,7 @@ type walDecryptCmd struct {
 }
 
 func (c *walDecryptCmd) Run() error {
-	keys, err := (&node.EncryptionConfig{KeyFile: c.KeyFile, Key: c.Key}).Keyring(func() bool { return false })
+	keys, err := (&node.EncryptionConfig{KeyFile: c.KeyFile, Key: c.Key}).Keyring()
 	if err != nil {
 		return err
 	}

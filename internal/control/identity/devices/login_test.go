@@ -40,7 +40,7 @@ func (s *shards) Call(_ context.Context, id telemetry.ShardID, request []byte) (
 		return nil, err
 	}
 	s.index++
-	return s.at(id).Apply(device.At{Index: s.index, Now: entry.Now, Level: feature.Credentials}, entry.Body)
+	return s.at(id).Apply(device.At{Index: s.index, Now: entry.Now, Level: feature.Latest}, entry.Body)
 }
 
 func (s *shards) Query(_ context.Context, id telemetry.ShardID, _ device.Kind, request []byte) ([]byte, error) {

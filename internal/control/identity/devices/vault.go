@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/internal/lib/slowlock"
@@ -43,14 +42,13 @@ type Documents interface {
 // those. A nil Vault encrypts nothing.
 type Vault struct {
 	documents func() Documents
-	level     func() uint32
 	keys      atomic.Pointer[secretbox.Keyring]
 	creating  slowlock.Mutex // one registration of many keys creates one data key
 }
 
-// NewVault returns a vault without keys. The functions are called only after its Kind has been registered.
-func NewVault(documents func() Documents, level func() uint32) *Vault {
-	v := &Vault{documents: documents, level: level}
+// NewVault returns a vault without keys. The function is called only after its Kind has been registered.
+func NewVault(documents func() Documents) *Vault {
+	v := &Vault{documents: documents}
 	v.use(nil)
 	return v
 }
@@ -75,7 +73,7 @@ func (v *Vault) use(texts map[string]string) secretbox.Keyring {
 
 // Seal returns a key as it is stored. It creates the first data key.
 func (v *Vault) Seal(ctx context.Context, key []byte) ([]byte, error) {
-	if v == nil || v.level() < feature.Version12 {
+	if v == nil {
 		return key, nil
 	}
 	keys, err := v.dataKeys(ctx)
@@ -123,9 +121,6 @@ func (v *Vault) open(ctx context.Context, stored []byte) ([]byte, error) {
 func (v *Vault) Run(ctx context.Context, logger *slog.Logger, registry *Registry) {
 	for wait := encryptRetry; retry.Wait(ctx, wait); {
 		wait = encryptRetry
-		if v.level() < feature.Version12 {
-			continue
-		}
 		switch done, err := v.encryptSome(ctx, registry); {
 		case err != nil:
 			logger.Debug("cannot encrypt pre-shared keys", "err", err)

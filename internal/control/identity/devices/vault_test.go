@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,7 +33,7 @@ func TestKeysOfEarlierReleasesAreEncryptedAndKeepTheirMeaning(t *testing.T) {
 	registry := &Registry{Shards: oneShard{&shards{of: map[telemetry.ShardID]*credentials.Accounts{}}}, Count: func() uint32 { return 1 }}
 	stored := dataKeys{}
 	newVault := func() *Vault {
-		return NewVault(func() Documents { return stored }, func() uint32 { return feature.Latest })
+		return NewVault(func() Documents { return stored })
 	}
 	key := []byte("0123456789abcdef")
 	for _, id := range []string{"valid", "revoked"} {
