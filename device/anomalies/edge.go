@@ -14,9 +14,6 @@ import (
 // anomalies themselves are in the lists of State. See internal/edge/monitor/DESIGN.md.
 type Edge struct {
 	Rules EdgeRules
-	// Series and Resumable extend Rules, and may be nil.
-	Series    seriesRules
-	Resumable resumableRules
 	// Barred reports whether an unknown device must not be created.
 	Barred func(id string) bool
 
@@ -30,10 +27,8 @@ type EdgeRules interface {
 	Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool
 	// Release ends the firing. If the condition has cleared, the rule's action runs.
 	Release(at device.At, dev uint32, a *telemetry.Anomaly, cleared bool)
-}
-
-// resumableRules is an optional part of EdgeRules.
-type resumableRules interface {
+	// SeriesOf returns the tags that tell an alert from the others of its rule and device.
+	SeriesOf(*telemetry.Anomaly) string
 	// Resume is Adopt without the rule's action.
 	Resume(at device.At, dev uint32, a *telemetry.Anomaly) bool
 }

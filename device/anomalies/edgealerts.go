@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -132,15 +131,8 @@ func (g *Edge) obsolete(dev uint32, a *telemetry.Anomaly) (_ bool, shared *alert
 	return shared != nil, shared
 }
 
-// seriesRules is an optional part of EdgeRules.
-type seriesRules interface {
-	// SeriesOf returns the tags that tell an alert from the others of its rule and device.
-	SeriesOf(*telemetry.Anomaly) string
-}
-
 func (g *Edge) sameSeries(a, b *telemetry.Anomaly) bool {
-	rules := ability.Of(g.Series, g.Rules)
-	return rules == nil || rules.SeriesOf(a) == rules.SeriesOf(b)
+	return g.Rules == nil || g.Rules.SeriesOf(a) == g.Rules.SeriesOf(b)
 }
 
 // native reports whether the cluster has raised an anomaly, or has taken it over.
@@ -217,8 +209,8 @@ func (g *Edge) list(at device.At, dev uint32, r *edgeRecord, announced bool) {
 }
 
 func (g *Edge) adopt(at device.At, dev uint32, a *telemetry.Anomaly, announced bool) bool {
-	if rules := ability.Of(g.Resumable, g.Rules); rules != nil && announced {
-		return rules.Resume(at, dev, a)
+	if announced {
+		return g.Rules.Resume(at, dev, a)
 	}
 	return g.Rules.Adopt(at, dev, a)
 }

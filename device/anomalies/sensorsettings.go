@@ -32,6 +32,8 @@ type Declarations interface {
 	MinChange(series *device.Series) float64
 	// Range returns the valid values. An open side is infinite.
 	Range(series *device.Series) (low, high float64, declared bool)
+	// ShortestHold returns three times the shortest declared interval among the sensors of a device, in microseconds, or 0.
+	ShortestHold(dev uint32) int64
 }
 
 func (s *State) declares() bool { return s.Declarations != nil && !s.Declarations.Empty() }

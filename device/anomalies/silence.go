@@ -1,9 +1,6 @@
 package anomalies
 
-import (
-	"github.com/sluice-iot/sluice/internal/lib/ability"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-)
+import "github.com/sluice-iot/sluice/internal/lib/feature"
 
 // A device is silent when it has sent nothing for SilentAfter. Queries, the diagnosis and the console all use that. The detector
 // alerts only for a silent device, and waits longer if its own measurement is longer or incomplete.
@@ -13,15 +10,9 @@ const (
 	silentUnknown = 25 * 3600 * 1_000_000 // without any gap: the device may report daily
 )
 
-// holder is an optional interface of Declarations.
-type holder interface {
-	// ShortestHold returns three times the shortest declared interval among the sensors of a device, in microseconds, or 0.
-	ShortestHold(dev uint32) int64
-}
-
 func (s *State) declaredSilence(dev uint32) int64 {
-	if declared := ability.Of(s.Holds, s.Declarations); declared != nil && s.declares() {
-		return declared.ShortestHold(dev)
+	if s.declares() {
+		return s.Declarations.ShortestHold(dev)
 	}
 	return 0
 }

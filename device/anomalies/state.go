@@ -82,8 +82,6 @@ type State struct {
 	sensorSettings map[string]SensorSetting
 	// Declarations may be nil.
 	Declarations Declarations
-	// Holds extends Declarations, and may be nil.
-	Holds holder
 
 	events  []Event // of the entries applied since TakeEvents
 	newest  uint64  // see ChangedAt

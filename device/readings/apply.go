@@ -40,9 +40,9 @@ type scratch struct {
 	amendments Amendments
 	loss       *Loss // of the current message
 
-	observed bool         // the Observer follows this block
-	told     bool         // it has heard of a reading of this message
-	skipped  SkipObserver // set once it has heard of one
+	observed bool     // the Observer follows this block
+	told     bool     // it has heard of a reading of this message
+	skipped  Observer // set once it has heard of one
 
 	declared    bool // the shard has Declarations
 	clockBehind bool // see ApplyMessage

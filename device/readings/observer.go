@@ -2,7 +2,6 @@ package readings
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -20,6 +19,12 @@ type Observer interface {
 	Message(at device.At, dev uint32, e *block.Entry)
 	// Reset is called when the latest values of a device change without a message.
 	Reset(dev uint32)
+	// Skipped must not retain the strings of the reading. If it returns true, Message is called.
+	Skipped(dev uint32, e *block.Entry, reading Skipped) bool
+	// EndSkipped ends a message for which Skipped was called.
+	EndSkipped(at device.At, dev uint32)
+	// Prefetch requests the memory of a device that lies behind 0, 1 or 2 pointers. It changes nothing.
+	Prefetch(dev uint32, depth int)
 }
 
 // Skipped is a new reading that does not become the latest value of its sensor: it is older than that, from the future, not
@@ -30,23 +35,14 @@ type Skipped struct {
 	Future bool
 }
 
-// SkipObserver is an optional part of an Observer.
-type SkipObserver interface {
-	// Skipped must not retain the strings of the reading. If it returns true, Message is called.
-	Skipped(dev uint32, e *block.Entry, reading Skipped) bool
-	// EndSkipped ends a message for which Skipped was called.
-	EndSkipped(at device.At, dev uint32)
-}
-
-// skip passes reading n of a block to the SkipObserver, and returns its result.
+// skip passes reading n of a block to the Observer, and returns its result.
 func (s *State) skip(dev uint32, e *block.Entry, b *block.Block, n uint32, mark *Mark) bool {
-	observer := ability.Of(s.Skips, s.Observer)
-	if observer == nil || !s.scratch.observed {
+	if !s.scratch.observed {
 		return false
 	}
 	key := telemetry.ParseKey(b.Sensors[b.Readings[n].Sensor])
-	taken := observer.Skipped(dev, e, Skipped{key, s.scratch.numbers[n], mark.Quality&telemetry.QualityFuture != 0})
-	s.scratch.skipped, s.scratch.told = observer, s.scratch.told || taken
+	taken := s.Observer.Skipped(dev, e, Skipped{key, s.scratch.numbers[n], mark.Quality&telemetry.QualityFuture != 0})
+	s.scratch.skipped, s.scratch.told = s.Observer, s.scratch.told || taken
 	return taken
 }
 
@@ -66,17 +62,8 @@ func (s *State) outdated(n uint32, time int64) bool {
 	return n == device.None || s.devices.Series.Peek(n).Known && time < s.devices.Series.Peek(n).Time
 }
 
-// Prefetcher is an optional part of an Observer.
-type Prefetcher interface {
-	// Prefetch requests the memory of a device that lies behind 0, 1 or 2 pointers. It changes nothing.
-	Prefetch(dev uint32, depth int)
-}
-
 func (s *State) prefetchObserver(dev uint32, depth int) {
-	if !s.scratch.observed {
-		return
-	}
-	if p := ability.Of(s.Prefetcher, s.Observer); p != nil {
-		p.Prefetch(dev, depth)
+	if s.scratch.observed {
+		s.Observer.Prefetch(dev, depth)
 	}
 }

@@ -58,9 +58,6 @@ type State struct {
 	HasConsumers func() bool
 	// Observer may be nil.
 	Observer Observer
-	// Skips and Prefetcher extend the Observer, and may be nil.
-	Skips      SkipObserver
-	Prefetcher Prefetcher
 	// Declarations may be nil.
 	Declarations Declarations
 	// States, FullNames, Bridged and Tombstones have their own parts in a snapshot.

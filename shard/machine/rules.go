@@ -23,8 +23,6 @@ func (s *state) newRules(commands *commands.State) {
 		},
 	})
 	s.readings.Observer = s.rules
-	s.readings.Skips = s.rules
-	s.readings.Prefetcher = s.rules
 	s.anomalies.Muting = s.rules
 	s.sensors.OnChange = s.rules.Redeclared
 	s.attributes.OnChange = s.rules.AttributeChanged
@@ -33,8 +31,6 @@ func (s *state) newRules(commands *commands.State) {
 			s.siteRevision = s.index
 		}
 	}
-	s.anomalies.Edge.Series = s.rules
-	s.anomalies.Edge.Resumable = s.rules
 	s.anomalies.Edge.Rules, s.anomalies.Edge.Barred = s.rules, s.credentials.Deleted
 }
 

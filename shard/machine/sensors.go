@@ -20,7 +20,6 @@ func (s *state) newSensors() {
 	s.sensors.Meanings = &s.meanings
 	s.readings.Declarations = s.sensors
 	s.anomalies.Declarations = s.sensors
-	s.anomalies.Holds = s.sensors
 }
 
 // SensorDocuments returns the declarations that the shard has. The caller must not change the map.

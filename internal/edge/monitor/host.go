@@ -71,7 +71,6 @@ func newHost() *host {
 	h.declared = sensor.NewState(h.devices, h.readings.States, subjectOf)
 	h.readings.Declarations = h.declared
 	h.anomalies.Declarations = h.declared
-	h.anomalies.Holds = h.declared
 	h.rules = rules.New(rules.Deps{
 		Devices: h.devices, Attributes: h.attributes, Texts: h.readings.States, Anomalies: h.anomalies,
 		Device: subjectOf, Sensors: h.declared,
@@ -82,8 +81,6 @@ func newHost() *host {
 		Cleared: func(id string) { h.cleared = append(h.cleared, id) },
 	})
 	h.readings.Observer = h.rules
-	h.readings.Skips = h.rules
-	h.readings.Prefetcher = h.rules
 	h.declared.OnChange = h.rules.Redeclared
 	h.attributes.OnChange = h.rules.AttributeChanged
 	h.devices.Raise(level)
