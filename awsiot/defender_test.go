@@ -25,6 +25,8 @@ func (k kept) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result{Applied: 1})
 }
 
+func (kept) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 // TestReportsOfDeviceDefenderAreReadings, with long and short names, in JSON and CBOR.
 func TestReportsOfDeviceDefenderAreReadings(t *testing.T) {
 	stored := make(kept, 10)

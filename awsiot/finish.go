@@ -12,7 +12,7 @@ func (s *Service) OnDelivery(topics string, finish func(level func(name string) 
 	s.finishers = append(s.finishers, finisher{parse(topics), finish})
 }
 
-// Finish implements broker.Finisher.
+// Finish implements broker.Reserved.
 func (s *Service) Finish(topic string, payload []byte) []byte {
 	for i := range s.finishers {
 		if f := &s.finishers[i]; f.matches(topic) {

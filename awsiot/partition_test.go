@@ -2,8 +2,6 @@ package awsiot
 
 import (
 	"testing"
-
-	"github.com/sluice-iot/sluice/broker"
 )
 
 func TestRequestsArePartitionedByDevice(t *testing.T) {
@@ -17,7 +15,7 @@ func TestRequestsArePartitionedByDevice(t *testing.T) {
 		"$aws/commands/things/a/executions/1/response": "a",
 		"$aws/certificates/create/json":                "",
 	} {
-		if got := broker.Partitioner(s).Partition(topic); got != want {
+		if got := s.Partition(topic); got != want {
 			t.Errorf("%s: %q, want %q", topic, got, want)
 		}
 	}

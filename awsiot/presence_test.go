@@ -21,6 +21,8 @@ func (nowhere) Publish(_ *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result{Applied: 1})
 }
 
+func (nowhere) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 // client is one of MQTT 5, with what it receives.
 type client struct {
 	*paho.Client

@@ -105,7 +105,7 @@ func (s *Service) Topic(topic string) (as string, known bool) {
 	return "", false
 }
 
-// Partition implements broker.Partitioner: requests keep their order for each device. Those that name no device, such as
+// Partition implements broker.Reserved: requests keep their order for each device. Those that name no device, such as
 // for provisioning, are one partition.
 func (s *Service) Partition(topic string) string {
 	to := s.find(topic)

@@ -13,19 +13,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
-// Addresser is Mailboxes whose messages can also reach ordinary topics. The subscriptions to those remain ordinary ones. A node
-// that has any hears all bells, and opens a Mailbox for a session only while there is something to fetch.
-type Addresser interface {
-	// Bells is the filter of all bells.
-	Bells() string
-	// Addresses returns the topics for the mailbox of a bell, or nil if the topic is no bell. It does not block.
-	Addresses(bell string) []Address
-	// Listeners returns the bells that a filter names, and the gateways that may use it as a wildcard. It does not block.
-	Listeners(filter string) (bells, gateways []string)
-	// Waiting calls ring for the bell of every mailbox that has something.
-	Waiting(ctx context.Context, ring func(bell string)) error
-}
-
 // Address is an ordinary topic of a mailbox. A subscriber that only watches, such as a logger or a bridge, must not fetch from
 // it, so a filter has to name the owner, or the client has to be the gateway.
 type Address struct {
@@ -85,27 +72,27 @@ func (s *live) addressed(b *Broker, bell string) *Mailbox {
 
 // expectAddressed prepares the first look for a new ordinary subscription. s.mu is held.
 func (s *live) expectAddressed(b *Broker, filter string) {
-	addresser := b.cfg.Abilities.Addresser
-	if addresser == nil {
+	mailboxes := b.cfg.Mailboxes
+	if mailboxes == nil {
 		return
 	}
-	bells, gateways := addresser.Listeners(filter)
+	bells, gateways := mailboxes.Listeners(filter)
 	for _, bell := range bells {
 		s.addressed(b, bell).news.Subscribed = true
 	}
 	if gateway := slices.ContainsFunc(gateways, s.isGateway); gateway || len(bells) > 0 {
-		b.watchBells(addresser, gateway)
+		b.watchBells(mailboxes, gateway)
 	}
 }
 
 // ringAddresses wakes the sessions that fetch from the addresses of a bell. Any other topic has no effect.
 func (b *Broker) ringAddresses(bell string) {
-	addresser := b.cfg.Abilities.Addresser
-	if addresser == nil {
+	mailboxes := b.cfg.Mailboxes
+	if mailboxes == nil {
 		return
 	}
 	var rung []*live
-	for _, a := range addresser.Addresses(bell) {
+	for _, a := range mailboxes.Addresses(bell) {
 		for _, v := range b.subs.match(&session.Message{Topic: a.Topic}) {
 			if !slices.Contains(rung, v.s) && v.fetches(&a) {
 				rung = append(rung, v.s)
@@ -125,8 +112,8 @@ func (b *Broker) ringAddresses(bell string) {
 
 // AddressesChanged lets existing subscriptions fetch from new addresses. It does not block.
 func (b *Broker) AddressesChanged() {
-	if addresser := b.cfg.Abilities.Addresser; addresser != nil && b.subs.n.Load() > 0 {
-		b.watchBells(addresser, true)
+	if mailboxes := b.cfg.Mailboxes; mailboxes != nil && b.subs.n.Load() > 0 {
+		b.watchBells(mailboxes, true)
 	}
 }
 
@@ -143,13 +130,13 @@ type bellWatch struct {
 const searchPause = time.Second
 
 // watchBells subscribes to all bells once. It then searches for the messages that already wait, as it does whenever search is set.
-func (b *Broker) watchBells(addresser Addresser, search bool) {
+func (b *Broker) watchBells(mailboxes Mailboxes, search bool) {
 	w := &b.bellWatch
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.begun {
 		w.begun = true
-		w.announced = b.cluster.Subscribe(addresser.Bells())
+		w.announced = b.cluster.Subscribe(mailboxes.Bells())
 		search = true
 	}
 	w.wanted = w.wanted || search
@@ -159,11 +146,11 @@ func (b *Broker) watchBells(addresser Addresser, search bool) {
 	w.searching = true
 	go func() {
 		defer b.running.Done()
-		b.searchWaiting(b.requests.ctx, addresser)
+		b.searchWaiting(b.requests.ctx, mailboxes)
 	}()
 }
 
-func (b *Broker) searchWaiting(ctx context.Context, addresser Addresser) {
+func (b *Broker) searchWaiting(ctx context.Context, mailboxes Mailboxes) {
 	w := &b.bellWatch
 	if w.announced != nil {
 		limited, cancel := context.WithTimeout(ctx, announceMax)
@@ -171,7 +158,7 @@ func (b *Broker) searchWaiting(ctx context.Context, addresser Addresser) {
 		cancel()
 	}
 	for failed := false; w.next(failed); {
-		err := addresser.Waiting(ctx, b.ringAddresses)
+		err := mailboxes.Waiting(ctx, b.ringAddresses)
 		if failed = err != nil; failed {
 			b.log.Debug("cannot list waiting commands", "err", err)
 		}

@@ -77,6 +77,8 @@ func (d *delayed) run() {
 	}
 }
 
+func (*delayed) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 type allowHook struct{ mqtt.HookBase }
 
 func (allowHook) Provides(which byte) bool {

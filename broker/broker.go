@@ -32,9 +32,12 @@ type Ingest interface {
 	// the result add up to the messages of the publish and are never all zero. Until
 	// done, p and its payload belong to the receiver, afterwards to the broker.
 	Publish(p *telemetry.Publish, done func(telemetry.Result))
+	// Disconnected reports that a client has all its acknowledgements, and so will resend nothing. It must neither
+	// block nor call the broker.
+	Disconnected(client string, last telemetry.Transmission, shards telemetry.ShardMask)
 }
 
-// Pacer is an Ingest that bounds what it is given.
+// Pacer bounds the load on the Ingest.
 type Pacer interface {
 	// Allowance is how many bytes of telemetry, by Publish.Cost, should be in flight now
 	// at most; what is more waits in the broker and in the sockets. It never blocks, and
@@ -112,7 +115,6 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	cfg.Abilities = newAbilities(&cfg, ingest, cluster)
 	b := &Broker{log: logger, cfg: cfg, ingest: ingest, cluster: cluster, metrics: m, started: time.Now(), sysEvery: sysEvery,
 		idle: make(chan struct{}, 1), conns: map[*conn]struct{}{}}
 	b.sessions.init()
@@ -120,8 +122,8 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	b.limitWarning.Interval = time.Minute
 	b.losses.log, b.requests = logger, newRequests()
 	b.budget.max, b.pool.max = cfg.InFlightBytesMax, poolBytesMax
-	if pacer := cfg.Abilities.Pacer; pacer != nil {
-		b.budget.allowance = pacer.Allowance
+	if cfg.Pacer != nil {
+		b.budget.allowance = cfg.Pacer.Allowance
 	}
 	b.turns = newTurns(cfg.Limits)
 	b.identities, b.alarms, b.devices = newLimiters(cfg.Limits.Identity), newLimiters(cfg.Limits.Identity), newLimiters(cfg.Limits.Device)

@@ -36,7 +36,7 @@ func TestTelemetryWaitsForTheAllowance(t *testing.T) {
 	m := &pacedMemory{memory: newMemory()}
 	const size = 1000
 	m.allowance.Store(4 * (size + publishOverhead))
-	b := start(t, Config{CommitDeadline: time.Minute}, m)
+	b := start(t, Config{Pacer: m, CommitDeadline: time.Minute}, m)
 	sub, _ := dial(t, b, 4, "sub", connectOptions{})
 	sub.subscribe("devices/+/commands", 1)
 	full, _ := dial(t, b, 5, "full", connectOptions{})
@@ -74,7 +74,7 @@ func TestConnectionsTakeTurnsInTheAllowance(t *testing.T) {
 	m := &pacedMemory{memory: newMemory()}
 	const size, crowd = 1000, 300
 	m.allowance.Store(budgetShare)
-	b := start(t, Config{CommitDeadline: time.Minute, WaitBytesMax: 1 << 20}, m)
+	b := start(t, Config{Pacer: m, CommitDeadline: time.Minute, WaitBytesMax: 1 << 20}, m)
 	full, _ := dial(t, b, 5, "full", connectOptions{})
 	for id := range uint16(crowd) {
 		full.publish(pub{topic: topic1, payload: strings.Repeat("x", size), qos: 1, id: id + 1})

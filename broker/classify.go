@@ -40,7 +40,7 @@ func (c *conn) classify(p *publish) {
 		}
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
-		if m := c.b.cfg.Abilities.DeviceTopicMapper; m != nil && m.MapsDeviceTopics() && c.mapped(p) {
+		if m := c.b.cfg.Mapper; m != nil && m.MapsDeviceTopics() && c.mapped(p) {
 			p.May = c.mayWrite
 		}
 	default:

@@ -202,8 +202,8 @@ type Config struct {
 	Events Events
 	// Fencing is nil where all connections of a client ID end on this node.
 	Fencing Fencing
-
-	Abilities Abilities
+	// Pacer is nil where only InFlightBytesMax bounds the publishes in flight.
+	Pacer Pacer
 }
 
 const (

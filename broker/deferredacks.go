@@ -5,18 +5,12 @@ import (
 	"github.com/sluice-iot/sluice/pubsub"
 )
 
-// ackDeferrer is a Cluster that can commit acknowledgements in common rounds.
-type ackDeferrer interface {
-	AckLater(ref session.Ref, seq uint64)
-}
-
 // acknowledge removes a delivered message from its durable queue. Further deliveries do not wait for that, but the message
 // takes room until then. So it is deferred only if such messages can fill no more than a quarter of the queue.
 func (b *Broker) acknowledge(ref session.Ref, o *outgoing) {
 	const room = 4 * pubsub.DeferredMax
-	deferrer := b.cfg.Abilities.AckDeferrer
-	if deferrer != nil && b.cfg.QueueMax >= room && b.cfg.QueueBytesMax >= room*o.m.Bytes() && !o.m.Urgent() {
-		deferrer.AckLater(ref, o.seq)
+	if b.cfg.QueueMax >= room && b.cfg.QueueBytesMax >= room*o.m.Bytes() && !o.m.Urgent() {
+		b.cluster.AckLater(ref, o.seq)
 		return
 	}
 	b.cluster.Ack(ref, o.seq)

@@ -98,6 +98,8 @@ func (m *memory) count() int {
 	return len(m.received)
 }
 
+func (*memory) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 func start(t testing.TB, cfg Config, ingest Ingest) *Broker {
 	t.Helper()
 	return startWith(t, cfg, ingest, func(c Cluster) Cluster { return c })

@@ -18,6 +18,18 @@ type Mailboxes interface {
 	Bell(filter string) (bell string, valid bool)
 	// Fetch serves a mailbox until its Rest returns true or ctx ends, on a goroutine that the broker starts when there is news.
 	Fetch(ctx context.Context, m *Mailbox)
+
+	// Messages can also reach ordinary topics, whose subscriptions remain ordinary ones. A node that has any hears all bells,
+	// and opens a Mailbox for a session only while there is something to fetch.
+
+	// Bells is the filter of all bells.
+	Bells() string
+	// Addresses returns the topics for the mailbox of a bell, or nil if the topic is no bell. It does not block.
+	Addresses(bell string) []Address
+	// Listeners returns the bells that a filter names, and the gateways that may use it as a wildcard. It does not block.
+	Listeners(filter string) (bells, gateways []string)
+	// Waiting calls ring for the bell of every mailbox that has something.
+	Waiting(ctx context.Context, ring func(bell string)) error
 }
 
 // MailboxFiltersMax is how many subscriptions a session may have to one mailbox.

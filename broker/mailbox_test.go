@@ -59,6 +59,14 @@ func (p postman) expect(t *testing.T, tag uint64, fate Fate, reason string) {
 	}
 }
 
+func (postman) Bells() string { return "$bells/#" }
+
+func (postman) Addresses(string) []Address { return nil }
+
+func (postman) Listeners(string) (bells, gateways []string) { return nil, nil }
+
+func (postman) Waiting(context.Context, func(string)) error { return nil }
+
 // TestLettersPassTheQueueOfADurableSession: they have packet ids of their own, a receipt each, and do not come again.
 func TestLettersPassTheQueueOfADurableSession(t *testing.T) {
 	t.Parallel()

@@ -12,49 +12,21 @@ type Mapper interface {
 	// what it was, and Unread what could not be read of that, or Quarantine says why nothing could. It never
 	// blocks.
 	Map(p *telemetry.Publish, user string) bool
-}
-
-// DeviceTopicMapper is a Mapper that can also convert other payloads on devices/ID/telemetry.
-type DeviceTopicMapper interface {
-	// MapsDeviceTopics reports whether Map must be asked about such publishes. It never blocks.
+	// MapsDeviceTopics reports whether Map must be asked about publishes on devices/ID/telemetry. It never blocks.
 	MapsDeviceTopics() bool
-}
-
-// WillMapper is a Mapper that needs the cluster's state for a last will.
-type WillMapper interface {
 	// MapWill is Map for a will that is due. It may block; after an error the will is sent again.
 	MapWill(p *telemetry.Publish) (bool, error)
-}
-
-func (b *Broker) mapWill(p *telemetry.Publish) (bool, error) {
-	if m := b.cfg.Abilities.WillMapper; m != nil {
-		return m.MapWill(p)
-	}
-	return b.cfg.Mapper != nil && b.cfg.Mapper.Map(p, ""), nil
-}
-
-// Skipper is a Mapper whose rules can expect events that are no telemetry.
-type Skipper interface {
-	// Skips reports whether a publish that Map has not taken falls under such a rule. It never blocks.
+	// Skips reports whether a publish that Map has not taken falls under a rule that expects events without telemetry. It never blocks.
 	Skips(p *telemetry.Publish) bool
-}
-
-// Peeker is a Mapper that can inspect a refused publish. One whose Map has side effects must implement it.
-type Peeker interface {
 	// Peek reports whether Map would make telemetry of p, and the Device with which p can be replayed from
 	// quarantine. It changes neither p nor the Mapper, and never blocks.
 	Peek(p *telemetry.Publish, user string) (device string, ok bool)
-}
-
-// Coverer is a Mapper that can also convert publishes on topics such as devices/SITE/ID/telemetry.
-type Coverer interface {
 	// Covers reports whether a rule matches the topic, even one that ignores it. It never blocks.
 	Covers(topic string) bool
 }
 
 func (b *Broker) covers(topic string) bool {
-	m := b.cfg.Abilities.Coverer
-	return m != nil && m.Covers(topic)
+	return b.cfg.Mapper != nil && b.cfg.Mapper.Covers(topic)
 }
 
 // servesNested reports whether a mapping or a subscriber can use a publish on a nested telemetry topic. Otherwise the
@@ -90,16 +62,10 @@ func (c *conn) peek(p *publish) (device string, ok bool) {
 	default:
 		return "", true
 	}
-	switch m, peeker := c.b.cfg.Mapper, c.b.cfg.Abilities.Peeker; {
-	case m == nil:
+	if c.b.cfg.Mapper == nil {
 		return "", false
-	case peeker != nil:
-		return peeker.Peek(&p.Publish, c.user)
-	default:
-		scratch := p.Publish
-		ok = m.Map(&scratch, c.user)
-		return scratch.Device, ok
 	}
+	return c.b.cfg.Mapper.Peek(&p.Publish, c.user)
 }
 
 // mapped asks the Mapper about p. Subscribers get p as it came.

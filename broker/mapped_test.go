@@ -24,6 +24,20 @@ func (tele) Map(p *telemetry.Publish, user string) bool {
 	return true
 }
 
+func (m tele) MapWill(p *telemetry.Publish) (bool, error) { return m.Map(p, ""), nil }
+
+func (m tele) Peek(p *telemetry.Publish, user string) (string, bool) {
+	scratch := *p
+	ok := m.Map(&scratch, user)
+	return scratch.Device, ok
+}
+
+func (tele) MapsDeviceTopics() bool { return false }
+
+func (tele) Skips(*telemetry.Publish) bool { return false }
+
+func (tele) Covers(string) bool { return false }
+
 func TestMappedPublishIsStoredAndSeenAsItCame(t *testing.T) {
 	t.Parallel()
 	for _, version := range []byte{4, 5} {

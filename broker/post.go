@@ -111,7 +111,7 @@ func (b *Broker) post(ctx context.Context, c *conn, mayPublish func() bool, what
 		p.delivery.Props = propsOf(&opt.Properties)
 	}
 	if c.classify(p); p.forwardOnly && c.anonymous() && !mayPublish() {
-		if m := b.cfg.Abilities.Skipper; m != nil && m.Skips(&p.Publish) {
+		if m := b.cfg.Mapper; m != nil && m.Skips(&p.Publish) {
 			return nil // an error would make a network server suspend its webhook
 		}
 		return ErrNotTelemetry

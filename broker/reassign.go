@@ -2,16 +2,10 @@ package broker
 
 import "github.com/sluice-iot/sluice/device/session"
 
-// Reassigner is a Cluster that can give a message to another member of a shared subscription.
-type Reassigner interface {
-	// Reassign does not wait. It may call Broker.Deliver before it returns.
-	Reassign(m *session.Message, group string)
-}
-
 // reassign returns a message to its group, if it has one. No session's lock may be held.
 func (b *Broker) reassign(m *session.Message, group string) {
-	if cluster := b.cfg.Abilities.Reassigner; cluster != nil && group != "" && m.QoS > 0 {
-		cluster.Reassign(m, group)
+	if group != "" && m.QoS > 0 {
+		b.cluster.Reassign(m, group)
 	}
 }
 

@@ -11,12 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 )
 
-// Partitioner is a Reserved whose requests need their order only within a partition, such as a device.
-type Partitioner interface {
-	// Partition names the partition of a request's topic. It does not block.
-	Partition(topic string) string
-}
-
 const (
 	// connWorkersMax partitions of one connection are served at a time: enough to fill the batches of the logs.
 	connWorkersMax = 256
@@ -121,8 +115,8 @@ func (r *requests) stall(c *conn, now bool) bool {
 // request has p served after the earlier requests of its connection and partition.
 func (b *Broker) request(p *publish) {
 	partition := ""
-	if by := b.cfg.Abilities.Partitioner; by != nil {
-		partition = by.Partition(p.Topic)
+	if b.cfg.Reserved != nil {
+		partition = b.cfg.Reserved.Partition(p.Topic)
 	}
 	q, start := b.requests.add(p, partition)
 	if !start {

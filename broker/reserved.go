@@ -24,21 +24,21 @@ type Reserved interface {
 	Filter(filter string) (known, answers bool)
 	// Serve does what a client asks, and may take its time until ctx ends. The client gets its acknowledgement
 	// afterwards; after a *Refusal a negative one, and after another error, which means that the outcome is not known,
-	// none, so that it asks again. The requests of a connection are served one after another (see Partitioner), and after
+	// none, so that it asks again. The requests of a connection are served one after another (see Partition), and after
 	// one that gets no acknowledgement only those of QoS 0.
 	Serve(ctx context.Context, r *Request) error
-}
-
-// Finisher is a Reserved some of whose messages are completed whenever a client gets them, such as with a link that expires.
-type Finisher interface {
-	// Finish returns the payload to send, which may be the given one. It does not block.
+	// Finish completes a message whenever a client gets it, for example with a link that expires. It returns the payload
+	// to send, which may be the given one. It does not block.
 	Finish(topic string, payload []byte) []byte
+	// Partition names the partition of a request's topic, such as a device. Requests keep their order only within it.
+	// It does not block.
+	Partition(topic string) string
 }
 
 // finished is a message on a reserved topic as a client gets it now.
 func (b *Broker) finished(m *session.Message) []byte {
-	if f := b.cfg.Abilities.Finisher; f != nil {
-		return f.Finish(m.Topic, m.Payload)
+	if b.cfg.Reserved != nil {
+		return b.cfg.Reserved.Finish(m.Topic, m.Payload)
 	}
 	return m.Payload
 }

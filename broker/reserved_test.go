@@ -46,6 +46,10 @@ func (k clerk) Serve(ctx context.Context, r *Request) error {
 	return nil
 }
 
+func (clerk) Finish(_ string, payload []byte) []byte { return payload }
+
+func (clerk) Partition(string) string { return "" }
+
 // TestARequestIsAnsweredToWhoHasAsked, in order, without a subscription, and acknowledged afterwards.
 func TestARequestIsAnsweredToWhoHasAsked(t *testing.T) {
 	t.Parallel()

@@ -24,6 +24,8 @@ func (arrays) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result{Applied: 100})
 }
 
+func (arrays) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 func TestALimitSlowsItsSenderPastTheCommitDeadlineAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	for _, version := range []byte{4, 5} {
@@ -97,6 +99,8 @@ func (s *serial) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	s.free = s.free.Add(time.Duration(len(p.Payload)) * 50 * time.Nanosecond)
 	time.AfterFunc(time.Until(s.free)+time.Millisecond, func() { done(telemetry.Result{Applied: 1}) })
 }
+
+func (*serial) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
 
 // pipeClient connects without a socket, for tests in virtual time.
 func pipeClient(t *testing.T, b *Broker, id string) *client {

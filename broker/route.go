@@ -38,6 +38,8 @@ type Cluster interface {
 	// shards that c comes to again.
 	Retained(ctx context.Context, c *session.Cursor) ([]*session.Message, error)
 	Sessions
+	// Reassign does not wait. It may call Broker.Deliver before it returns.
+	Reassign(m *session.Message, group string)
 }
 
 // Sessions operates on the sessions in their shards. If a session has another owner by
@@ -71,6 +73,10 @@ type Sessions interface {
 	Forget(ref session.Ref, id uint16, done func(error))
 	// ShardOf is the shard of a client id.
 	ShardOf(client string) telemetry.ShardID
+	// AckLater is Ack, but lets the commit wait for a common round.
+	AckLater(ref session.Ref, seq uint64)
+	// Confirm blocks until no node routes without subscriptions that the session already has.
+	Confirm(ctx context.Context, ref session.Ref, subs []session.Subscription) error
 }
 
 // Deliver gives m to the matching sessions of this node, and for each of the

@@ -66,13 +66,6 @@ func (c *conn) handleSubscribe(pk *packets.Packet) verdict {
 	return handled
 }
 
-// Confirmer is a Cluster that saves the commit when a client repeats the subscriptions of its durable session, as most
-// devices do on every connection.
-type Confirmer interface {
-	// Confirm blocks until no node routes without subscriptions that the session already has.
-	Confirm(ctx context.Context, ref session.Ref, subs []session.Subscription) error
-}
-
 // keepSubscriptions brings the subscriptions of a durable session into its shard.
 func (c *conn) keepSubscriptions(granted []grant) error {
 	if !c.session.durable {
@@ -91,8 +84,8 @@ func (c *conn) keepSubscriptions(granted []grant) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), announceMax)
 	defer cancel()
-	if confirmer := c.b.cfg.Abilities.Confirmer; confirmer != nil && repeated {
-		return confirmer.Confirm(ctx, c.ref, add)
+	if repeated {
+		return c.b.cluster.Confirm(ctx, c.ref, add)
 	}
 	return c.b.cluster.Change(ctx, c.ref, add, nil)
 }

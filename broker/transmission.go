@@ -2,14 +2,7 @@ package broker
 
 import (
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
-	"github.com/sluice-iot/sluice/telemetry"
 )
-
-// DisconnectReporter is an Ingest that learns when a client has all its acknowledgements, and so will resend nothing.
-type DisconnectReporter interface {
-	// Disconnected must neither block nor call the broker.
-	Disconnected(client string, last telemetry.Transmission, shards telemetry.ShardMask)
-}
 
 // trackLocked gives a publish of QoS 1 or 2 its position in the connection, which distinguishes a resend from an equal
 // new message.
@@ -23,10 +16,9 @@ func (c *conn) trackLocked(p *publish) {
 
 // reportDisconnect follows a DISCONNECT. A client that leaves with an error or before an acknowledgement may resend.
 func (c *conn) reportDisconnect() {
-	reporter := c.b.cfg.Abilities.DisconnectReporter
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if reporter != nil && c.goodbye && !c.life.isClosing() && c.ids.unanswered == 0 && c.in.tracker != nil && c.in.tracker.Shards != 0 {
-		reporter.Disconnected(c.client, c.in.tracker.Latest(), c.in.tracker.Shards)
+	if c.goodbye && !c.life.isClosing() && c.ids.unanswered == 0 && c.in.tracker != nil && c.in.tracker.Shards != 0 {
+		c.b.ingest.Disconnected(c.client, c.in.tracker.Latest(), c.in.tracker.Shards)
 	}
 }

@@ -88,14 +88,14 @@ func denialOf(p *telemetry.Publish, may func(device string) bool) *telemetry.Den
 	return denied
 }
 
-// mapAuthorizedWill is mapWill, but sends the will to the quarantine if its author may not store the readings.
+// mapAuthorizedWill is Mapper.MapWill, but sends the will to the quarantine if its author may not store the readings.
 func (b *Broker) mapAuthorizedWill(p *telemetry.Publish, author *willAuthor) (bool, error) {
-	if b.cfg.Abilities.DeviceTopicMapper == nil && !telemetry.ParseTopic(p.Topic).Custom() {
+	if b.cfg.Mapper == nil {
 		return false, nil
 	}
 	topic := p.Topic
 	payload := p.Payload
-	mapped, err := b.mapWill(p)
+	mapped, err := b.cfg.Mapper.MapWill(p)
 	if err != nil || !mapped || author == nil || b.cfg.Authorizer == nil {
 		return mapped, err
 	}

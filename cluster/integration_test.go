@@ -24,6 +24,8 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/placement"
+	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -69,7 +71,7 @@ func (a *address) Resolve(peer string) (string, error) {
 // transport is the mux as raft groups want it.
 type transport struct{ *mux.Mux }
 
-func (t transport) Group(group, incarnation uint32) raft.Transport {
+func (t transport) Group(group, incarnation uint32) raftgroup.GroupTransport {
 	return t.GroupAs(group, incarnation)
 }
 
@@ -140,7 +142,7 @@ func (m *machine) start() {
 	p.detector, err = detector.New(logger, nil, detector.DefaultConfig(), p.members)
 	must(err)
 	p.watchPeers()
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(filepath.Join(m.dir, "meta"), 1, hclog.NewNullLogger())
+	snaps, err := snapfile.Open(filepath.Join(m.dir, "meta"), 1, hclog.NewNullLogger(), nil)
 	must(err)
 	cfg := meta.DefaultConfig(peer)
 	cfg.ClusterID = p.identity.ClusterID()

@@ -28,10 +28,10 @@ func NewMapped(logger *slog.Logger, reg prometheus.Registerer, shards Shards, cl
 	return s
 }
 
-// Bells implements broker.Addresser.
+// Bells implements broker.Mailboxes.
 func (*Service) Bells() string { return commands.BellPrefix + "+" }
 
-// Addresses implements broker.Addresser.
+// Addresses implements broker.Mailboxes.
 func (s *Service) Addresses(bell string) (addresses []broker.Address) {
 	device, ok := strings.CutPrefix(bell, commands.BellPrefix)
 	if !ok || s.mappings == nil {
@@ -49,7 +49,7 @@ func addressOf(r *mapping.CommandRoute) broker.Address {
 	return broker.Address{Topic: r.Topic, OwnerLevels: r.DeviceLevels, Gateway: r.Gateway}
 }
 
-// Listeners implements broker.Addresser.
+// Listeners implements broker.Mailboxes.
 func (s *Service) Listeners(filter string) (bells, gateways []string) {
 	if s.mappings == nil {
 		return nil, nil
@@ -64,7 +64,7 @@ func (s *Service) Listeners(filter string) (bells, gateways []string) {
 // waitingPage bounds the commands that one shard returns at a time.
 const waitingPage = 1000
 
-// Waiting implements broker.Addresser.
+// Waiting implements broker.Mailboxes.
 func (s *Service) Waiting(ctx context.Context, ring func(bell string)) error {
 	if s.mappings == nil {
 		return nil

@@ -159,7 +159,7 @@ func (m *Mapper) MapWill(p *telemetry.Publish) (bool, error) {
 	return m.publish(p, msg), nil
 }
 
-// Peek implements broker.Peeker. It reads with decoders of its own, so that a refused publish cannot
+// Peek implements broker.Mapper. It reads with decoders of its own, so that a refused publish cannot
 // change the Sparkplug state of an edge node, or cause a command to it.
 func (m *Mapper) Peek(p *telemetry.Publish, user string) (device string, ok bool) {
 	x := m.rules.Load()

@@ -76,7 +76,7 @@ func (x *index) ruleFor(topic string, payload []byte) *rule {
 	return nil
 }
 
-// MapsDeviceTopics implements broker.DeviceTopicMapper.
+// MapsDeviceTopics implements broker.Mapper.
 func (m *Mapper) MapsDeviceTopics() bool {
 	x := m.rules.Load()
 	return x != nil && x.native != nil

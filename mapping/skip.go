@@ -34,7 +34,7 @@ func (c *context) skips() bool {
 	})
 }
 
-// Skips implements broker.Skipper.
+// Skips implements broker.Mapper.
 func (m *Mapper) Skips(p *telemetry.Publish) bool {
 	x := m.rules.Load()
 	if x == nil {

@@ -92,7 +92,6 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 	n.resolver.gossip.Store(n.gossip)
 	watch := detector.DefaultConfig()
 	watch.Dial = n.sys.dial
-	watch.Resolver = n.gossip
 	n.detector, err = detector.New(n.logger, n.registry, watch, n.gossip)
 	if err != nil {
 		return func() error { return errors.Join(n.gossip.Close(), n.mux.Close()) }, err

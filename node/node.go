@@ -363,7 +363,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	group := n.log.Group(meta.Group)
 	group.SetFloor(1<<64 - 1) // its state is in its snapshots: nothing else needs its log
 	n.meta, err = meta.Open(n.logger, n.registry, cfg, meta.Deps{
-		Stores: group, Snapshots: raftgroup.SnapshotStore(snaps), Dir: dir, Transport: n.peers, Forwarder: n.peers,
+		Stores: group, Snapshots: snaps, Dir: dir, Transport: n.peers, Forwarder: n.peers,
 		Contacts: n.gossip.Peers, Alive: n.alive, BadDisk: n.avoidsLeading, Unfit: n.fitness.Unfit, OnCorrupt: n.onCorruptSnapshot,
 	})
 	if err != nil {
@@ -406,7 +406,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Limits:     shard.Limits{SnapshotLogBytes: int64(n.cfg.WAL.SnapshotKiB) << 10, TrailingLogs: n.cfg.WAL.TrailingEntries}, Clock: n.sys.clock,
 		Scrub: n.cfg.WAL.scrub(), MergeDelay: n.cfg.WAL.batchDelay(), RoundMergeDelay: n.cfg.WAL.roundMergeDelay(), ReplayTime: n.cfg.WAL.ReplayTime,
 	}, shard.Deps{
-		Log:       func(group uint32) shard.Log { return shard.CompleteLog(n.log.Group(group)) },
+		Log:       func(group uint32) shard.Log { return n.log.Group(group) },
 		Transport: n.peers, Stores: n.stores.Stores, Detector: anomaly.New(anomaly.DefaultParams()), Emit: n.alerts.Emit, Relay: n.alerts.Relay, HasWebhook: n.alerts.Webhook() != nil,
 		Draining: n.peerDraining, Ask: n.peers.Call, Evicted: func(peer string) bool { return n.meta.State().Evicted[peer] },
 		CorruptRows: n.corruptRows,
@@ -415,7 +415,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		MemoryRoom:  n.memoryRoom,
 		MemoryQuota: n.memory.Quota,
 		Behind:      n.intake.Behind,
-		Paused:      n.paused, Others: earlier, Earlier: earlier, Resizer: &n.sessions, Layout: n.layout,
+		Paused:      n.paused, Others: earlier, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
 		Meta: n.meta, Copies: backend.ShardCopies(), RolledBack: n.rolledBack,
 		Starting: func() bool { return !n.serving.Load() },
@@ -653,7 +653,9 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.Fencing = n.pubsub
 	cfg.Mapper, cfg.Authorizer, cfg.Reserved = n.mapper, authorizer{n.policies, n.sites}, gatedReserved{n.aws, &n.resizing.requests}
 	cfg.Events, cfg.Subscribed = awsiot.Presence{}, gatedReserved{n.aws, &n.resizing.requests}.Subscribed
-	cfg.Abilities = n.brokerAbilities()
+	if n.cfg.MQTT.CommitTarget > 0 {
+		cfg.Pacer = ingest.Paced{Intake: n.intake}
+	}
 	b, err := broker.New(n.logger, n.registry, cfg, n.intake, withholdingHub{n.pubsub, n})
 	if err != nil {
 		return nil, err

@@ -81,13 +81,13 @@ var errLogFull = errors.New("the log has no space for entries")
 
 // Group implements shard.Transport. A full log refuses entries before raft sees
 // them, because raft deletes a conflicting suffix before it finds out.
-func (p *peers) Group(group, incarnation uint32) raft.Transport {
+func (p *peers) Group(group, incarnation uint32) raftgroup.GroupTransport {
 	t := p.GroupAs(group, incarnation)
 	t.SetGate(mux.Gate{Append: p.gateAppend})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.groups[group] = t
-	return raftgroup.GroupTransport(t)
+	return t
 }
 
 // Propose implements route.Caller.

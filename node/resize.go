@@ -71,7 +71,7 @@ func (n *node) followResizes(ctx context.Context, pl *ingest.Pipeline, running *
 // Groups implements pubsub.Shards.
 func (s shardSessions) Groups() uint32 { return s.dir.Groups() }
 
-// Resized implements shard.Resizer.
+// Resized implements shard.Sessions.
 func (l *lateSessions) Resized(id telemetry.ShardID, count uint32, filters []session.FilterChange) {
 	if h := l.hub.Load(); h != nil {
 		h.Resized(id, count, filters)

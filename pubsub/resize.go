@@ -82,7 +82,7 @@ func (h *Hub) between(ctx context.Context, ask func() error) error {
 	}
 }
 
-// Resized implements shard.Resizer: what is announced for a shard becomes these filters, as they are covered among count shards.
+// Resized implements shard.Sessions: what is announced for a shard becomes these filters, as they are covered among count shards.
 func (h *Hub) Resized(id telemetry.ShardID, count uint32, filters []session.FilterChange) {
 	h.leadMu.Lock()
 	defer h.leadMu.Unlock()

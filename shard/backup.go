@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -70,7 +69,7 @@ func (h *Host) seed(seed *Seed, snapshot io.Reader) error {
 	if err := h.deps.Log(rpc.GroupOf(seed.Shard)).SetUint64([]byte("CurrentTerm"), seed.Term); err != nil {
 		return fmt.Errorf("write term: %w", err)
 	}
-	snaps, err := snapfile.Open(h.dir(seed.Shard), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Warn), atrest.Of(h.deps.Log(rpc.GroupOf(seed.Shard))))
+	snaps, err := snapfile.Open(h.dir(seed.Shard), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Warn), h.deps.Log(rpc.GroupOf(seed.Shard)).Keyring())
 	if err != nil {
 		return err
 	}

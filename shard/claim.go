@@ -15,7 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Claimer is a SharedStore that records which history its watermarks refer to.
+// Claimer is the part of a SharedStore that records which history its watermarks refer to.
 type Claimer interface {
 	// Claim compares the log of a leader with the history in the store, and repairs the watermarks if the two have diverged. From
 	// then on, reads and writes of the shard fail with store.ErrUnclaimed when the store has another history. verify proves that
@@ -88,7 +88,7 @@ func (s *Shard) claim(ctx context.Context, term uint64) error {
 		return err
 	}
 	s.reportClaim(&plan)
-	if timeline.ID != 0 && !plan.Forks.Equal(log.Forks) {
+	if !plan.Forks.Equal(log.Forks) {
 		if _, err := s.Call(ctx, machine.ForksEntry(plan.Forks, log.Flushed.To[telemetry.LaneLive])); err != nil {
 			s.claims.held.Store(nil)
 			return fmt.Errorf("record the diverged histories of the database: %w", err)
@@ -149,14 +149,11 @@ func read[T any](ctx context.Context, s *Shard, query func() (T, error)) (out T,
 		return out, err
 	}
 	term := s.raft.CurrentTerm()
-	early := s.claims.store != nil && s.claimed(term) == nil
 	if err := s.expect(ctx, term); err != nil {
 		return out, err
 	}
 	out, err = query()
-	// Without a timeline, the store cannot tell a snapshot from before a concurrent claim from a later one.
-	raced := early && s.machine.Timeline().ID == 0 && (len(s.claims.turn) > 0 || s.claimed(term) != nil)
-	if !errors.Is(err, store.ErrUnclaimed) && (!raced || err != nil) {
+	if !errors.Is(err, store.ErrUnclaimed) {
 		return out, err
 	}
 	if err := s.claim(ctx, term); err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
@@ -234,7 +235,7 @@ func (c *testCluster) evict(peer string) {
 }
 
 // Group, Propose, Ask: the mux as shard wants it.
-func (n *testNode) Group(group, incarnation uint32) raft.Transport {
+func (n *testNode) Group(group, incarnation uint32) raftgroup.GroupTransport {
 	return n.mux.GroupAs(group, incarnation)
 }
 func (n *testNode) Campaign(group uint32) error                    { return n.mux.Campaign(group) }
@@ -426,6 +427,10 @@ func (s testFiles) Digest(id telemetry.ShardID, from, to uint64) ([16]byte, bool
 	}
 	return seg.Digest, ok && err == nil
 }
+
+func (testFiles) Lost(telemetry.ShardID) string { return "" }
+
+func (testFiles) AcceptLoss(telemetry.ShardID) error { return device.ErrNotFound }
 
 // publisher is a client with a ledger: it knows what was acknowledged.
 type publisher struct {

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -42,7 +40,7 @@ func (h *Host) reportDamage(logger *slog.Logger, damage error, text string) {
 }
 
 // checkSnapshots verifies the snapshot that a replica would start from.
-func (h *Host) checkSnapshots(id telemetry.ShardID, dir string, log raft.LogStore) error {
+func (h *Host) checkSnapshots(id telemetry.ShardID, dir string, log Log) error {
 	logger := h.logger.With("shard", id)
 	name, err := raftgroup.CheckSnapshots(logger, dir, log, func(name string, err error) {
 		h.reportDamage(logger, &raftgroup.CorruptError{Group: nameOf(id), Snapshot: name, Err: err}, "snapshot is damaged: recovering the replica from its log")

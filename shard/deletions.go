@@ -56,7 +56,7 @@ func (s *Shard) forgetErased() {
 	s.rows.Followed.Store(0)
 }
 
-// FellBack implements erase.RefilledShard.
+// FellBack implements erase.Shard.
 func (e erasing) FellBack() (pending bool) {
 	f := &e.shard.fellBack
 	f.mu.Lock()
@@ -65,19 +65,16 @@ func (e erasing) FellBack() (pending bool) {
 	return pending
 }
 
-// newFollower returns what takes rows of deleted devices out of the store; nil if this store has none.
+// newFollower returns what takes rows of deleted devices out of the store.
 func (h *Host) newFollower() *erase.Follower {
-	store, ok := h.deps.Stores.Local.(erase.Store)
+	var store erase.Store = h.deps.Stores.Local
 	rest, delay := time.Duration(erase.RestFiles), h.cfg.EraseDelay
 	if h.deps.Stores.Shared != nil {
-		store, ok = h.deps.Stores.Shared.(erase.Store)
+		store = h.deps.Stores.Shared
 		rest, delay = erase.RestDatabase, 0
 	}
-	if !ok {
-		return nil
-	}
-	return erase.NewFollower(h.logger, store, rest, delay, func() map[telemetry.ShardID]erase.Replica {
-		out := map[telemetry.ShardID]erase.Replica{}
+	return erase.New(h.logger, store, rest, delay, func() map[telemetry.ShardID]erase.Shard {
+		out := map[telemetry.ShardID]erase.Shard{}
 		for _, s := range h.all() {
 			out[s.id] = erasing{s.machine, s.Shard}
 		}
@@ -88,7 +85,7 @@ func (h *Host) newFollower() *erase.Follower {
 // status describes a replica, and how far its store has followed deletions.
 func (h *Host) status(s *Shard, digest bool) rpc.ReplicaStatus {
 	st := s.Status(digest)
-	if st.Deleted = s.machine.LatestDeletion(); st.Deleted > 0 && h.follower != nil {
+	if st.Deleted = s.machine.LatestDeletion(); st.Deleted > 0 {
 		now := h.follower.State(s.id)
 		st.Followed, st.Kept = now.Followed, now.Trouble
 		st.Unerased = s.machine.Tier().FirstUnerased()
@@ -98,9 +95,6 @@ func (h *Host) status(s *Shard, digest bool) rpc.ReplicaStatus {
 
 // KeptRows says why rows of deleted devices stay in the store of this node.
 func (h *Host) KeptRows() []string {
-	if h.follower == nil {
-		return nil
-	}
 	return h.follower.Troubles()
 }
 

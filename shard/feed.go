@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/store"
@@ -23,16 +22,12 @@ func (r feedReplica) Readings(ctx context.Context, q store.Query) ([]store.Point
 	return r.s.rows.Readings(ctx, q)
 }
 
-// openFeed leaves s.feed nil if the store cannot serve one.
 func (s *Shard) openFeed(stores Stores, cache *tail.Cache) {
-	rows, ok := stores.Local.(tail.Store)
-	if !ok {
-		rows, ok = stores.Shared.(tail.Store)
+	var rows tail.Store = stores.Local
+	if stores.Shared != nil {
+		rows = stores.Shared
 	}
-	if ok {
-		s.feed = tail.New(s.id, s.machine, rows, feedReplica{s}, cache)
-		s.feed.Windowed = feedReplica{s}
-	}
+	s.feed = tail.New(s.id, s.machine, rows, stores.Shared, feedReplica{s}, cache)
 }
 
 // respondFeed responds to rpc.Feed.
@@ -43,9 +38,6 @@ func (s *Shard) respondFeed(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	if s.Leading() == 0 {
 		return nil, s.notLeader()
-	}
-	if s.feed == nil {
-		return nil, fmt.Errorf("this node has not opened its store: %w", store.ErrUnavailable)
 	}
 	respond := func() (tail.Response, error) { return s.feed.Respond(ctx, q) }
 	if q.Peek {

@@ -41,9 +41,7 @@ func (s *Shard) moveFloor(now time.Time) {
 		s.log.SetFloor(durable)
 		return
 	}
-	if log := s.trimmed; log != nil {
-		s.fsm.trim(log.Floor()) // a restart brings back blocks that the log may already delete
-	}
+	s.fsm.trim(s.log.Floor()) // a restart brings back blocks that the log may already delete
 	if s.flush.Refilling() {
 		return
 	}

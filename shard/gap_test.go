@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/flush"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/postgres"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -45,6 +47,12 @@ func (s heldStore) Write(ctx context.Context, b *telemetry.Batch) error {
 		}
 	}
 	return s.DB.Write(ctx, b)
+}
+
+func (heldStore) ReadTier(context.Context, store.Query) ([]store.Point, error) { return nil, nil }
+
+func (heldStore) PlanTier(context.Context, *scan.Request, scan.Deletions) (scan.Stored, error) {
+	return scan.Stored{Release: func() {}}, nil
 }
 
 // openGap leaves a gap that nobody drains.

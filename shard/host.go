@@ -21,7 +21,6 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/query/promql/engine"
@@ -46,7 +45,7 @@ type HostConfig struct {
 	Retain Retain          // zero is the default of each
 	Limits Limits          // the same
 	Scrub  raftgroup.Scrub // of the snapshots of replicas that run
-	// EraseDelay is how long deleted rows stay in the embedded store, see erase.NewFollower.
+	// EraseDelay is how long deleted rows stay in the embedded store, see erase.New.
 	EraseDelay time.Duration
 	// Clock is the wall clock that leaders propose; nil is the machine's.
 	Clock *clock.Clock
@@ -105,12 +104,18 @@ type Stores struct {
 type LocalStore interface {
 	flush.LocalStore
 	query.LocalStore
+	erase.Store
+	tail.Store
 }
 
 // SharedStore is one database for all replicas: the leader writes it and reads it.
 type SharedStore interface {
 	flush.SharedStore
 	query.SharedStore
+	erase.Store
+	tail.Store
+	tail.Journal
+	Claimer
 }
 
 // Deps is what the Host is given.
@@ -130,8 +135,6 @@ type Deps struct {
 	Ask func(ctx context.Context, peer string, group uint32, question []byte) ([]byte, error)
 	// Sessions acts on the sessions of shards led here; nil is nobody.
 	Sessions Sessions
-	// Resizer extends Sessions. It may be nil.
-	Resizer Resizer
 	// Draining reports whether a peer gives its leaderships away, so that none is
 	// handed to it; nil is nobody. It must not block.
 	Draining func(peer string) bool
@@ -192,8 +195,6 @@ type Deps struct {
 	Paused func() bool
 	// Others asks the shards that devices were in before that.
 	Others query.Others
-	// Earlier has the further abilities of Others. It may be nil.
-	Earlier query.Earlier
 	// Layout is the number of shards and the earlier ones; none while it changes. It must not block, and may be nil.
 	Layout func() (count uint32, earlier []uint32)
 	// Settled is called when a moving shard has the voters it should have, and again
@@ -286,9 +287,7 @@ func (h *Host) Run(ctx context.Context, peers Peers) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { h.groups.Run(ctx) })
-	if h.follower != nil {
-		loops.Go(func() { h.follower.Run(ctx) })
-	}
+	loops.Go(func() { h.follower.Run(ctx) })
 	loops.Go(func() { raftgroup.Every(ctx, balanceEvery, func(time.Time) { h.balance(ctx) }) }) // a transfer may wait for seconds
 	loops.Go(func() { raftgroup.Every(ctx, membersEvery, func(time.Time) { h.tendMembers(ctx, peers) }) })
 	loops.Go(func() { raftgroup.Every(ctx, compareEvery, func(time.Time) { h.compareMembers(ctx, peers) }) })
@@ -414,7 +413,7 @@ func (h *Host) open(r Replica) error {
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
 		emit: h.deps.Emit, parts: h.deps.Relay, hasWebhook: h.deps.HasWebhook, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
 		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, memoryQuota: h.deps.MemoryQuota, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
-		earlier: h.deps.Earlier, resizer: ability.Of(h.deps.Resizer, h.deps.Sessions), layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
+		layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -191,6 +192,10 @@ func (l *memoryLog) Remove() error {
 	l.InmemCommitTrackingStore = raft.NewInmemCommitTrackingStore()
 	return nil
 }
+
+func (*memoryLog) Floor() uint64 { return 0 }
+
+func (*memoryLog) Keyring() *atrest.Keyring { return nil }
 
 // TestReplicaThatBeginsAnewKeepsItsVoteWhereverItStops: at every operation of the log.
 func TestReplicaThatBeginsAnewKeepsItsVoteWhereverItStops(t *testing.T) {

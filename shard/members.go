@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -288,6 +287,3 @@ func (h *Host) countBuilding() {
 	}
 	h.metrics.building.Set(float64(n))
 }
-
-// errNotRemovable answers a retirement of a log that cannot forget a group.
-var errNotRemovable = errors.New("the log cannot remove a group")

@@ -20,7 +20,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/recovery/lostquorum"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -82,7 +81,7 @@ func ReadStopped(logger *slog.Logger, dir, self string, id telemetry.ShardID, lo
 }
 
 func (s *Stopped) snapshots() (*snapfile.Store, error) {
-	return snapfile.Open(s.dir, raftgroup.SnapshotsKept, obs.Hclog(s.logger, hclog.Warn), atrest.Of(s.log))
+	return snapfile.Open(s.dir, raftgroup.SnapshotsKept, obs.Hclog(s.logger, hclog.Warn), s.log.Keyring())
 }
 
 func (s *Stopped) read() error {
@@ -178,12 +177,8 @@ func (s *Stopped) setAside(now time.Time) error {
 	if s.Damage == nil && s.Replica.Last == 0 {
 		return nil
 	}
-	group := newLogAbilities(s.log).removable
-	if group == nil {
-		return errNotRemovable
-	}
 	// Before the snapshots: without its beginning, a log could not be opened.
-	if err := group.Remove(); err != nil {
+	if err := s.log.Remove(); err != nil {
 		return fmt.Errorf("empty the log: %w", err)
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", s.dir, now.UnixMicro())
@@ -283,7 +278,7 @@ func (h *Host) lastCopy(id telemetry.ShardID, s *hosted) bool {
 	if err != nil {
 		return false
 	}
-	snaps, err := snapfile.Open(h.dir(id), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Error), atrest.Of(log))
+	snaps, err := snapfile.Open(h.dir(id), raftgroup.SnapshotsKept, obs.Hclog(h.logger, hclog.Error), log.Keyring())
 	if err != nil {
 		return false
 	}

@@ -8,22 +8,14 @@ import (
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
-	"github.com/sluice-iot/sluice/telemetry"
 )
-
-// Resizer is Sessions that can follow a change of the number of shards.
-type Resizer interface {
-	// Resized says that a shard led here is one of count, and has these filters now. It is called under the machine's lock,
-	// after every attempt to change the number and before every Lead from then on.
-	Resized(id telemetry.ShardID, count uint32, filters []session.FilterChange)
-}
 
 // announceResize has the filters announced anew if the shard has other sessions than when that was done last. It returns the
 // attempt that they are of. The machine's lock is held.
 func (s *Shard) announceResize(st *session.State, term uint64) (attempt uint64) {
 	count, attempt := s.machine.Layout()
-	if to := s.resizer; to != nil && count > 0 && (s.announced != term || s.resized.Load() != attempt) {
-		to.Resized(s.id, count, st.Filters())
+	if count > 0 && (s.announced != term || s.resized.Load() != attempt) {
+		s.sessions.Resized(s.id, count, st.Filters())
 	}
 	return attempt
 }

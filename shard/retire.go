@@ -147,11 +147,7 @@ func (h *Host) finishRetirement(id telemetry.ShardID, log Log) error {
 	if err != nil {
 		return fmt.Errorf("decode retirement of shard %d: %w", id, err)
 	}
-	group := newLogAbilities(log).removable
-	if group == nil {
-		return fmt.Errorf("retire shard %d: %w", id, errNotRemovable)
-	}
-	if err := group.Remove(); err != nil {
+	if err := log.Remove(); err != nil {
 		return fmt.Errorf("remove shard %d from the log: %w", id, err)
 	}
 	if err := r.remember(log); err != nil {

@@ -40,12 +40,16 @@ type Sessions interface {
 	Unreachable(id telemetry.ShardID) bool
 	// Settled waits until all nodes know the filters that this leader has announced.
 	Settled(ctx context.Context, id telemetry.ShardID) error
+	// Resized says that a shard led here is one of count, and has these filters now. It is called under the machine's lock,
+	// after every attempt to change the number and before every Lead from then on.
+	Resized(id telemetry.ShardID, count uint32, filters []session.FilterChange)
 }
 
 // nobody is the Sessions of a host that serves none.
 type nobody struct{}
 
 func (nobody) Lead(telemetry.ShardID, uint64, []session.FilterChange, []session.GivenUp) {}
+func (nobody) Resized(telemetry.ShardID, uint32, []session.FilterChange)                 {}
 func (nobody) Lost(telemetry.ShardID)                                                    {}
 func (nobody) Effects(telemetry.ShardID, session.Effects)                                {}
 func (nobody) Notices(telemetry.ShardID, []session.Notice)                               {}

@@ -41,35 +41,12 @@ type Log interface {
 	SetFloor(index uint64)
 	// BytesSince is the approximate size of the log behind index.
 	BytesSince(index uint64) int64
-}
-
-// CompleteLog is a Log with all abilities that shards use.
-type CompleteLog interface {
-	Log
-	trimmedLog
-	removableLog
-	atrest.Encrypted
-}
-
-type trimmedLog interface {
 	// Floor is the latest value of SetFloor that is on disk.
 	Floor() uint64
-}
-
-type removableLog interface {
+	// Remove deletes the group from the log.
 	Remove() error
-}
-
-// logAbilities has the parts of CompleteLog. Those that a Log lacks are nil.
-type logAbilities struct {
-	trimmed   trimmedLog
-	removable removableLog
-}
-
-func newLogAbilities(log any) (a logAbilities) {
-	a.trimmed, _ = log.(trimmedLog)
-	a.removable, _ = log.(removableLog)
-	return a
+	// Keyring encrypts the snapshots. It is nil if the node has no keys.
+	Keyring() *atrest.Keyring
 }
 
 // proposalsMax bounds the proposals that wait for raft: eight nodes with a full
@@ -152,8 +129,6 @@ type Shard struct {
 	onLead  func(*Shard)            // after winning an election; must not block
 	leading func(telemetry.ShardID) // see Deps
 	feature func() uint32           // of the cluster; nil: 0
-	resizer Resizer                 // may be nil
-	trimmed trimmedLog              // may be nil
 	copier  copier
 	layout  func() (uint32, []uint32) // see Deps.Layout
 	health  healthWatch
@@ -238,8 +213,6 @@ type replicaDeps struct {
 	rules    func() *health.Rules
 	paused   func() bool
 	others   query.Others
-	earlier  query.Earlier
-	resizer  Resizer
 	layout   func() (uint32, []uint32)
 	trace    *trace.Recorder
 
@@ -281,13 +254,10 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.flush.Layout = deps.layout
 	s.openFeed(deps.stores, deps.chunks)
 	s.flush.OnFallback = s.forgetErased
-	s.claims.store, _ = deps.stores.Shared.(Claimer)
+	s.claims.store = deps.stores.Shared
 	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
 	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
 	s.copier = copier{clusterSettings: deps.settings, logger: logger, machine: s.machine, propose: s.request}
-	s.rows.Earlier = deps.earlier
-	s.trimmed = newLogAbilities(deps.log).trimmed
-	s.resizer = deps.resizer
 	s.hold.rolledBack = deps.rolledBack
 	s.memory.room = deps.memoryRoom
 	s.memory.quota = deps.memoryQuota
@@ -314,7 +284,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 			s.sessions.Effects(s.id, effects)
 		}
 	}
-	files, err := snapfile.Open(cfg.snapshots, raftgroup.SnapshotsKept, obs.Hclog(logger, hclog.Warn), atrest.Of(s.log))
+	files, err := snapfile.Open(cfg.snapshots, raftgroup.SnapshotsKept, obs.Hclog(logger, hclog.Warn), s.log.Keyring())
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of shard %d: %w", cfg.id, err)
 	}
@@ -329,7 +299,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load
 	spec.Dir = cfg.snapshots
-	spec.Snapshots = raftgroup.SnapshotStore(&snapshotStore{Store: files, fsm: s.fsm})
+	spec.Snapshots = &snapshotStore{Store: files, fsm: s.fsm}
 	spec.Snapshot = s.snapshot
 	if s.raft, err = deps.groups.Open(spec); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/cluster/mux"
+	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/wal"
 )
@@ -203,7 +204,7 @@ type eagerGroup struct {
 	t *eagerTransport
 }
 
-func (t *eagerTransport) Group(group, incarnation uint32) raft.Transport {
+func (t *eagerTransport) Group(group, incarnation uint32) raftgroup.GroupTransport {
 	t.opened++
 	return eagerGroup{t.mux.GroupAs(group, incarnation), t}
 }

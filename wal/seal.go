@@ -96,7 +96,7 @@ func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 // LogValue implements slog.LogValuer.
 func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 
-// Keyring returns Config.Keyring, see atrest.Of.
+// Keyring returns Config.Keyring, with which the snapshots of the group are encrypted.
 func (g *Group) Keyring() *atrest.Keyring { return g.log.cfg.Keyring }
 
 // wrappedKey is the data key of a segment in its header.

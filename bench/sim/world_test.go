@@ -21,6 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/cluster/mux"
+	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/ingest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -140,7 +141,7 @@ func (w *world) table() (out []shard.Replica) {
 }
 
 // Group, Campaign, Connected, OnSnapshot, Propose and Call: the mux as shard wants it.
-func (n *node) Group(group, incarnation uint32) raft.Transport {
+func (n *node) Group(group, incarnation uint32) raftgroup.GroupTransport {
 	return n.mux.GroupAs(group, incarnation)
 }
 func (n *node) Campaign(group uint32) error                    { return n.mux.Campaign(group) }
@@ -333,6 +334,10 @@ func (s files) Digest(id telemetry.ShardID, from, to uint64) ([16]byte, bool) {
 	}
 	return [16]byte{}, false
 }
+
+func (files) Lost(telemetry.ShardID) string { return "" }
+
+func (files) AcceptLoss(telemetry.ShardID) error { return device.ErrNotFound }
 
 // say notes an event, for whoever reads about a failure.
 func (w *world) say(format string, args ...any) {

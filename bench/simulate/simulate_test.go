@@ -53,6 +53,8 @@ func (s *stored) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	done(telemetry.Result{Applied: 1})
 }
 
+func (*stored) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 func TestEveryDevicePublishesItsMessages(t *testing.T) {
 	in := newStored()
 	b := brokertest.Start(t, in, broker.Config{})

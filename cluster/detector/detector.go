@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 )
 
@@ -31,8 +30,6 @@ type Config struct {
 	// wait afterwards. Default 250 ms: more than a busy machine delays a
 	// goroutine, less than what makes peers give up on us.
 	Slack time.Duration
-	// Resolver extends the prober. It may be nil.
-	Resolver Resolver
 	// Dial replaces net.Dialer, for simulated networks.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// PeersMax bounds the peers remembered. Default 1024.
@@ -60,9 +57,12 @@ func (c Config) Validate() error {
 }
 
 // Prober is asked to check a peer as soon as the mux doubts it, so that the
-// second opinion comes at once. Probe must not block. A Prober that is a Resolver
-// too lets the detector knock at the peer's door.
-type Prober interface{ Probe(peer string) }
+// second opinion comes at once. Its methods must not block.
+type Prober interface {
+	Probe(peer string)
+	// Resolve returns the address that a peer's mux listens on.
+	Resolve(peer string) (addr string, err error)
+}
 
 // Detector combines the signals. See the package comment.
 type Detector struct {
@@ -94,7 +94,6 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, prober Prob
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure detector: %w", err)
 	}
-	cfg.Resolver = ability.Of(cfg.Resolver, prober)
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Detector{
 		logger:  logger,

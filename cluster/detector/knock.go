@@ -22,19 +22,13 @@ const (
 // before its listener, so the first knock can still be answered by the kernel.
 var knockAfter = [...]time.Duration{0, 10 * time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond}
 
-// Resolver finds the address that a peer's mux listens on. It must not block.
-type Resolver interface {
-	Resolve(peer string) (addr string, err error)
-}
-
 // knock asks, on a goroutine, at a peer's address; what that says, if anything, is
 // a signal.
 func (d *Detector) knock(peer string, ask func(addr string) (Signal, bool)) {
-	r := d.cfg.Resolver
-	if r == nil {
+	if d.prober == nil {
 		return
 	}
-	addr, err := r.Resolve(peer)
+	addr, err := d.prober.Resolve(peer)
 	if err != nil {
 		return // gossip knows of a newer incarnation, or nothing
 	}

@@ -109,7 +109,7 @@ type Forwarder interface {
 // Deps are what the group runs on; those without a word on nil are required.
 type Deps struct {
 	Stores    Stores
-	Snapshots raft.SnapshotStore
+	Snapshots raftgroup.SnapshotStore
 	Dir       string // where the snapshots are; "": they are not read back
 	Transport raftgroup.Transport
 	Forwarder Forwarder

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -82,10 +83,10 @@ type port struct {
 }
 
 // Group implements raftgroup.Transport.
-func (p *port) Group(uint32, uint32) raft.Transport {
+func (p *port) Group(uint32, uint32) raftgroup.GroupTransport {
 	_, t := raft.NewInmemTransportWithTimeout(raft.ServerAddress(p.self), 200*time.Millisecond)
 	p.w.attach(p.self, t)
-	return t
+	return plainTransport{t}
 }
 
 func (p *port) Connected(peer string) bool      { return p.w.runs(peer) }
@@ -198,7 +199,7 @@ func (n *node) start() {
 	}
 	n.port = &port{w: n.w, self: peer}
 	m, err := meta.Open(testLogger().With("node", string(n.spec.ID)), nil, cfg, meta.Deps{
-		Stores: n.log, Snapshots: n.snaps, Transport: n.port, Forwarder: n.port, Contacts: n.w.peers, Alive: n.alive, BadDisk: n.slow.Load,
+		Stores: n.log, Snapshots: plainSnapshots{n.snaps}, Transport: n.port, Forwarder: n.port, Contacts: n.w.peers, Alive: n.alive, BadDisk: n.slow.Load,
 	})
 	if err != nil {
 		n.t.Fatal(err)
@@ -299,3 +300,18 @@ func leaderOf(t *testing.T, ns []*node) *node {
 	})
 	return leader
 }
+
+// plainTransport sends its own heartbeats.
+type plainTransport struct{ *raft.InmemTransport }
+
+func (plainTransport) Interrupt()                          {}
+func (plainTransport) LeaderTerm() uint64                  { return 0 }
+func (plainTransport) KeepAlive(*raft.Raft, time.Duration) {}
+func (plainTransport) Appending(uint64)                    {}
+func (plainTransport) Replicate([]*raft.Log)               {}
+func (plainTransport) StayAwake() func()                   { return func() {} }
+
+// plainSnapshots are not encrypted.
+type plainSnapshots struct{ raft.SnapshotStore }
+
+func (plainSnapshots) Rekey(func() error) error { return nil }

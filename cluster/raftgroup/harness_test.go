@@ -97,7 +97,7 @@ func (c *testCluster) Resolve(peer string) (string, error) { return peer, nil }
 // transport is the mux as a Runtime wants it.
 type transport struct{ *mux.Mux }
 
-func (t transport) Group(group, incarnation uint32) raft.Transport {
+func (t transport) Group(group, incarnation uint32) GroupTransport {
 	return t.GroupAs(group, incarnation)
 }
 

@@ -1,18 +1,8 @@
 package raftgroup
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 )
-
-// keeper is a transport that sends the heartbeats of all groups together, see mux.Transport.KeepAlive.
-type keeper interface {
-	KeepAlive(r *raft.Raft, lease time.Duration)
-	Appending(last uint64)
-	Replicate(entries []*raft.Log)
-	StayAwake() (done func())
-}
 
 // watchedLog announces entries to the transport before it stores them.
 type watchedLog struct {
@@ -26,9 +16,9 @@ func (l *watchedLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Lo
 // StoreLogs implements raft.LogStore.
 func (l *watchedLog) StoreLogs(entries []*raft.Log) error {
 	l.of.rt.written.Store(true)
-	if k := l.of.can.keeper; k != nil && len(entries) > 0 {
-		k.Appending(entries[len(entries)-1].Index)
-		k.Replicate(entries)
+	if len(entries) > 0 {
+		l.of.trans.Appending(entries[len(entries)-1].Index)
+		l.of.trans.Replicate(entries)
 	}
 	return l.LogStore.StoreLogs(entries)
 }

@@ -37,7 +37,7 @@ type Spec struct {
 	Raft      *raft.Config
 	FSM       raft.FSM
 	Log       Log
-	Snapshots raft.SnapshotStore
+	Snapshots SnapshotStore
 	Dir       string // where the snapshots are; "": they are not read back
 	// Bootstrap begins the group if the log is empty; without servers, nothing does.
 	Bootstrap raft.Configuration
@@ -70,8 +70,7 @@ type Replica struct {
 	rt     *Runtime
 	spec   Spec
 	logger *slog.Logger
-	trans  raft.Transport
-	can    abilities
+	trans  GroupTransport
 	opened atomic.Bool // Raft is set; callbacks of the transport may come before
 
 	mu       sync.Mutex // a leaf, over the following
@@ -100,7 +99,6 @@ func (rt *Runtime) Open(spec Spec) (*Replica, error) {
 	r.ctx, r.stop = context.WithCancel(rt.ctx)
 	t := rt.deps.Transport
 	r.trans = t.Group(spec.Group, spec.Incarnation)
-	r.can = newAbilities(r.trans, spec.Snapshots)
 	r.logEnd.offered(spec.Log) // the group exists already, and a snapshot may have been offered
 	t.OnElection(spec.Group, r.refuse)
 	t.OnSnapshot(spec.Group, r.offered, r.installed)
@@ -138,9 +136,7 @@ func (r *Replica) start() (err error) {
 	if r.Raft, err = raft.NewRaft(&rc, s.FSM, &watchedLog{s.Log, r}, s.Log, s.Snapshots, r.trans); err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	if k := r.can.keeper; k != nil {
-		k.KeepAlive(r.Raft, rc.LeaderLeaseTimeout)
-	}
+	r.trans.KeepAlive(r.Raft, rc.LeaderLeaseTimeout)
 	term := r.CurrentTerm()
 	r.mu.Lock()
 	r.election = election{term: term}
@@ -178,9 +174,7 @@ func (r *Replica) Interrupt() {
 	}
 	r.rt.mu.Unlock()
 	r.stop()
-	if t := r.can.interrupter; t != nil {
-		t.Interrupt()
-	}
+	r.trans.Interrupt()
 }
 
 // drainMax is how long raft gets to take awaited futures out of its queues. One that it drops keeps a goroutine for ever.
@@ -229,8 +223,7 @@ func (r *Replica) Await(ctx context.Context, f raft.Future) error {
 // within the election timeout.
 func (r *Replica) Leader() string {
 	if r.State() == raft.Candidate {
-		t := r.can.termReporter
-		if t == nil || t.LeaderTerm() != r.CurrentTerm() || time.Since(r.LastContact()) > r.rt.cfg.ElectionTimeout {
+		if r.trans.LeaderTerm() != r.CurrentTerm() || time.Since(r.LastContact()) > r.rt.cfg.ElectionTimeout {
 			return ""
 		}
 	}

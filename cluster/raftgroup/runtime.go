@@ -34,11 +34,24 @@ type Config struct {
 // waits that long for its shard.
 const gateMax = 10 * time.Second
 
+// GroupTransport is the transport of one group. It sends the heartbeats of all groups together, see mux.Transport.KeepAlive.
+type GroupTransport interface {
+	raft.Transport
+	// Interrupt ends the calls that wait for other replicas.
+	Interrupt()
+	// LeaderTerm returns the latest term in which a leader has been heard.
+	LeaderTerm() uint64
+	KeepAlive(r *raft.Raft, lease time.Duration)
+	Appending(last uint64)
+	Replicate(entries []*raft.Log)
+	StayAwake() (done func())
+}
+
 // Transport is the part of the node-to-node transport that raft groups need.
 type Transport interface {
 	// Group returns the raft transport of a group, for one incarnation of the replica here.
 	// Messages for another incarnation never reach its raft. It is closed with its raft.
-	Group(group, incarnation uint32) raft.Transport
+	Group(group, incarnation uint32) GroupTransport
 	// Campaign makes the group's replica on this node campaign at once.
 	Campaign(group uint32) error
 	// Connected reports whether a peer can be reached right now.

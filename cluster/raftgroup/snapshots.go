@@ -22,18 +22,25 @@ import (
 // finished, needs another one to fall back on.
 const SnapshotsKept = 2
 
+// EncryptedLog is the log of a group whose snapshots are encrypted like it.
+type EncryptedLog interface {
+	raft.LogStore
+	// Keyring returns nil if the node has no keys.
+	Keyring() *atrest.Keyring
+}
+
 // CheckSnapshots verifies the latest raft snapshot below dir. If a corrupt snapshot is
 // needed, it returns its name, with the reason as err. A corrupt snapshot is not needed
 // if the log reaches back to the snapshot before it, or to the first entry of all. Such a
 // snapshot is reported to spared and renamed, because raft does not start if all snapshots
 // are damaged. A snapshot that a crash has left unfinished is renamed, too; no entry was
 // deleted because of it.
-func CheckSnapshots(logger *slog.Logger, dir string, log raft.LogStore, spared func(name string, err error)) (name string, err error) {
+func CheckSnapshots(logger *slog.Logger, dir string, log EncryptedLog, spared func(name string, err error)) (name string, err error) {
 	names, err := snapshotNames(dir)
 	if len(names) == 0 || err != nil {
 		return "", err
 	}
-	files, err := snapfile.Open(dir, SnapshotsKept, obs.Hclog(logger, hclog.Error), atrest.Of(log))
+	files, err := snapfile.Open(dir, SnapshotsKept, obs.Hclog(logger, hclog.Error), log.Keyring())
 	if err != nil {
 		return "", fmt.Errorf("open snapshots in %s: %w", dir, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/sluice-iot/sluice/wal"
 )
 
@@ -48,7 +49,7 @@ func TestUnfinishedSnapshotIsNoDamageWhileTheLogReachesBack(t *testing.T) {
 			}
 		}
 		spared := false
-		name, err := CheckSnapshots(testLogger(), dir, log, func(string, error) { spared = true })
+		name, err := CheckSnapshots(testLogger(), dir, keyedLog{log, nil}, func(string, error) { spared = true })
 		if spared != (c.sum != "" && !c.damaged) {
 			t.Errorf("%s: told that it is damaged and not needed: %v", c.what, spared)
 		}

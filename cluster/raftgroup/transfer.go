@@ -38,9 +38,7 @@ func (r *Replica) server(peer string) (raft.Server, error) {
 
 // TransferTo gives the leadership to a peer. It does nothing where the replica does not lead.
 func (r *Replica) TransferTo(ctx context.Context, peer string) error {
-	if k := r.can.keeper; k != nil {
-		defer k.StayAwake()()
-	}
+	defer r.trans.StayAwake()()
 	if r.State() != raft.Leader {
 		return nil
 	}

@@ -35,7 +35,7 @@ func TestBlockedRangeHoldsUpNoDevice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &rangeStore{refusal: blockedAt(5)}
 		shard := &rangeShard{fakeShard{list: []telemetry.Deletion{{Device: "a", Index: 10}}, stored: 11}}
-		f := New(slog.New(slog.DiscardHandler), store, RestDatabase, func() map[telemetry.ShardID]Shard { return map[telemetry.ShardID]Shard{7: shard} })
+		f := New(slog.New(slog.DiscardHandler), store, RestDatabase, 0, func() map[telemetry.ShardID]Shard { return map[telemetry.ShardID]Shard{7: shard} })
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		defer lock()()

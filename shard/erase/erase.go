@@ -22,6 +22,8 @@ type Store interface {
 	Followed(context.Context, telemetry.ShardID) (upTo uint64, err error)
 	// Delete removes the rows of devices and remembers that everything up to an entry is followed. It may be repeated.
 	Delete(ctx context.Context, shard telemetry.ShardID, list []telemetry.Deletion, upTo uint64) error
+	// DeleteRanges removes the rows that the deletions cover. It may be repeated. The following Delete records the progress.
+	DeleteRanges(ctx context.Context, shard telemetry.ShardID, list []telemetry.RangeDeletion) error
 }
 
 // Shard is a replica of this node.
@@ -35,12 +37,10 @@ type Shard interface {
 	Writes() bool
 	// Erased tells how far the store has followed.
 	Erased(upTo uint64)
-}
-
-// RangeStore is a Store that can delete time ranges.
-type RangeStore interface {
-	// DeleteRanges removes the rows that the deletions cover. It may be repeated. The following Delete records the progress.
-	DeleteRanges(ctx context.Context, shard telemetry.ShardID, list []telemetry.RangeDeletion) error
+	// RangeDeletions lists those with from < Index <= to.
+	RangeDeletions(from, to uint64) []telemetry.RangeDeletion
+	// FellBack reports whether that has happened since the last call.
+	FellBack() bool
 }
 
 // Blocked is an error of a store that has applied all deletions but the ones that it refuses.
@@ -48,18 +48,6 @@ type Blocked interface {
 	error
 	// BlockedAt returns the index of the first refused deletion.
 	BlockedAt() uint64
-}
-
-// RangeShard is a Shard whose LatestDeletion may be that of a time range.
-type RangeShard interface {
-	// RangeDeletions lists those with from < Index <= to.
-	RangeDeletions(from, to uint64) []telemetry.RangeDeletion
-}
-
-// RefilledShard is a Shard that notices when its store returns to an earlier state.
-type RefilledShard interface {
-	// FellBack reports whether that has happened since the last call.
-	FellBack() bool
 }
 
 // State is how far the store of one shard has come.
@@ -72,10 +60,9 @@ type State struct {
 type Follower struct {
 	logger *slog.Logger
 	store  Store
-	ranges RangeStore // nil unless store is one
 	rest   time.Duration
 	delay  time.Duration
-	shards func() map[telemetry.ShardID]Replica
+	shards func() map[telemetry.ShardID]Shard
 
 	mu     sync.Mutex
 	states map[telemetry.ShardID]State
@@ -115,23 +102,11 @@ const (
 	RestDatabase = 1
 )
 
-// New returns a Follower that does nothing until Run. rest is one of the constants.
-func New(logger *slog.Logger, store Store, rest time.Duration, shards func() map[telemetry.ShardID]Shard) *Follower {
-	return NewFollower(logger, store, rest, 0, func() map[telemetry.ShardID]Replica {
-		replicas := map[telemetry.ShardID]Replica{}
-		for id, s := range shards() {
-			replicas[id] = newPartialReplica(s)
-		}
-		return replicas
-	})
-}
-
-// NewFollower is New for shards with all abilities. It begins a round only when the oldest deletion has waited for delay.
-// The round then includes all later deletions.
-func NewFollower(logger *slog.Logger, store Store, rest, delay time.Duration, shards func() map[telemetry.ShardID]Replica) *Follower {
-	ranges, _ := store.(RangeStore)
+// New returns a Follower that does nothing until Run. rest is one of the constants. A round begins only when the oldest
+// deletion has waited for delay, and then includes all later deletions.
+func New(logger *slog.Logger, store Store, rest, delay time.Duration, shards func() map[telemetry.ShardID]Shard) *Follower {
 	return &Follower{
-		logger: logger, store: store, ranges: ranges, rest: rest, delay: delay, shards: shards, waiting: map[telemetry.ShardID]waitingRound{},
+		logger: logger, store: store, rest: rest, delay: delay, shards: shards, waiting: map[telemetry.ShardID]waitingRound{},
 		states: map[telemetry.ShardID]State{}, asked: map[telemetry.ShardID]time.Time{}, blocked: map[telemetry.ShardID]blockedRound{},
 	}
 }
@@ -163,7 +138,7 @@ func (f *Follower) Run(ctx context.Context) {
 }
 
 // forget lets go of shards that have left the node.
-func (f *Follower) forget(all map[telemetry.ShardID]Replica) {
+func (f *Follower) forget(all map[telemetry.ShardID]Shard) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for id := range f.states {
@@ -177,7 +152,7 @@ func (f *Follower) forget(all map[telemetry.ShardID]Replica) {
 }
 
 // step brings the store of a shard up to date, if everything that it has to delete is there. worked is how long it deleted.
-func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Replica, now time.Time) (worked time.Duration) {
+func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Shard, now time.Time) (worked time.Duration) {
 	latest, state := s.LatestDeletion(), f.State(id)
 	if s.FellBack() {
 		state.Followed = 0
@@ -214,7 +189,7 @@ func (f *Follower) step(ctx context.Context, id telemetry.ShardID, s Replica, no
 
 // isDue reports whether the oldest deletion after an entry has waited long enough. Its time is replicated, so a restart does
 // not extend the wait.
-func (f *Follower) isDue(id telemetry.ShardID, s Replica, followed uint64, now time.Time) bool {
+func (f *Follower) isDue(id telemetry.ShardID, s Shard, followed uint64, now time.Time) bool {
 	if f.delay == 0 {
 		return true
 	}
@@ -234,12 +209,9 @@ func (f *Follower) isDue(id telemetry.ShardID, s Replica, followed uint64, now t
 }
 
 // delete applies the deletions with from < index <= to.
-func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Replica, from, to uint64) error {
+func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Shard, from, to uint64) error {
 	if ranges := s.RangeDeletions(from, to); len(ranges) > 0 {
-		if f.ranges == nil {
-			return errors.New("the store cannot delete time ranges")
-		}
-		err := f.ranges.DeleteRanges(ctx, id, ranges)
+		err := f.store.DeleteRanges(ctx, id, ranges)
 		if blocked := Blocked(nil); errors.As(err, &blocked) {
 			return errors.Join(err, f.store.Delete(ctx, id, s.Deletions(from), blocked.BlockedAt()-1))
 		}
@@ -250,7 +222,7 @@ func (f *Follower) delete(ctx context.Context, id telemetry.ShardID, s Replica, 
 	return f.store.Delete(ctx, id, s.Deletions(from), to)
 }
 
-func (f *Follower) set(ctx context.Context, id telemetry.ShardID, s Replica, now State) {
+func (f *Follower) set(ctx context.Context, id telemetry.ShardID, s Shard, now State) {
 	if ctx.Err() != nil {
 		return
 	}

@@ -56,6 +56,10 @@ func (s *fakeStore) Delete(_ context.Context, _ telemetry.ShardID, list []teleme
 	return nil
 }
 
+func (*fakeStore) DeleteRanges(context.Context, telemetry.ShardID, []telemetry.RangeDeletion) error {
+	return nil
+}
+
 type fakeShard struct {
 	list           []telemetry.Deletion
 	stored, erased uint64
@@ -83,10 +87,14 @@ func (s *fakeShard) Deletions(behind uint64) []telemetry.Deletion {
 	return slices.DeleteFunc(slices.Clone(s.list), func(d telemetry.Deletion) bool { return d.Index <= behind })
 }
 
+func (*fakeShard) FellBack() bool { return false }
+
+func (*fakeShard) RangeDeletions(uint64, uint64) []telemetry.RangeDeletion { return nil }
+
 func TestStoreFollowsOnceOlderRowsAreInItAndAgainAfterARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, shard := &fakeStore{took: time.Second}, &fakeShard{list: []telemetry.Deletion{{Device: "a", Index: 10}}, stored: 9}
-		f := New(slog.New(slog.DiscardHandler), store, RestFiles, func() map[telemetry.ShardID]Shard { return map[telemetry.ShardID]Shard{7: shard} })
+		f := New(slog.New(slog.DiscardHandler), store, RestFiles, 0, func() map[telemetry.ShardID]Shard { return map[telemetry.ShardID]Shard{7: shard} })
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		defer lock()()
@@ -127,15 +135,15 @@ func TestDelayedDeletionsShareARoundAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 10 * time.Minute
 		store, shard := &fakeStore{}, &fakeShard{}
-		shards := func() map[telemetry.ShardID]Replica {
-			return map[telemetry.ShardID]Replica{7: newPartialReplica(shard)}
+		shards := func() map[telemetry.ShardID]Shard {
+			return map[telemetry.ShardID]Shard{7: shard}
 		}
 		defer lock()()
 		for minute := range uint64(25) {
 			shard.list = append(shard.list, telemetry.Deletion{Device: "a", Index: minute + 1, At: time.Now().UnixMicro()})
 			shard.stored = minute + 1
 			ctx, cancel := context.WithCancel(t.Context())
-			go NewFollower(slog.New(slog.DiscardHandler), store, RestFiles, delay, shards).Run(ctx)
+			go New(slog.New(slog.DiscardHandler), store, RestFiles, delay, shards).Run(ctx)
 			sleep(time.Minute + 2*time.Second)
 			cancel()
 			sleep(time.Second)

@@ -16,13 +16,6 @@ const (
 	completeSamplesMax = 1024
 )
 
-// CompleteStore is a SharedStore that tells its users up to when it has all readings.
-type CompleteStore interface {
-	// NoteComplete records that the messages which a shard has acknowledged before a time are stored, unless the database has
-	// not reached the watermarks. shards is the number of shards in the cluster.
-	NoteComplete(ctx context.Context, shard telemetry.ShardID, shards uint32, until time.Time, at telemetry.Watermarks) error
-}
-
 // completeness relates the times of a leader to its log. It belongs to the backlog lane, which is idle unless rows are missing anyway.
 type completeness struct {
 	term    uint64
@@ -47,7 +40,7 @@ func (c *completeness) advance(next logSample, durable uint64) (until time.Time,
 }
 
 func (f *Flusher) noteComplete(ctx context.Context, l *lane, term uint64, now time.Time) {
-	store := f.node.can.complete
+	store := f.node.shared
 	if store == nil || l.lane != telemetry.LaneBacklog || f.Layout == nil {
 		return
 	}

@@ -23,12 +23,6 @@ const (
 	sweepMax = 10 * time.Minute
 )
 
-// deviceStore is a SharedStore that can update devices apart from their batches.
-type deviceStore interface {
-	// UpdateDevices commits the Updates of a batch without rows, if the live watermark is at its From and To.
-	UpdateDevices(ctx context.Context, b *telemetry.Batch) error
-}
-
 // deviceRow describes a device that the database has.
 type deviceRow struct {
 	attributes uint32 // hash of the latest ones
@@ -144,7 +138,7 @@ func (d *deviceRows) sweep(all []telemetry.DeviceUpdate, write func([]telemetry.
 
 // sweepDevices updates the deferred devices if that is due.
 func (f *Flusher) sweepDevices(ctx context.Context, l *lane, term uint64, now time.Time) error {
-	store := f.node.can.devices
+	store := f.node.shared
 	if store == nil || l.lane != telemetry.LaneLive {
 		return nil
 	}

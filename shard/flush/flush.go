@@ -31,10 +31,6 @@ type LocalStore interface {
 	// Known reports which rows of b equal one that was written in a range up to b.From.
 	// They are sorted by device, sensor, time and bits of the value, and no two are equal.
 	Known(ctx context.Context, b *telemetry.Batch) ([]bool, error)
-}
-
-// Losses is what a LocalStore may implement, too.
-type Losses interface {
 	// Lost describes rows that no replica has any more, "" when there are none. It does not block.
 	Lost(shard telemetry.ShardID) string
 	// AcceptLoss gives them up for all replicas; device.ErrNotFound if there are none.
@@ -55,6 +51,15 @@ type SharedStore interface {
 	// Confirm is Watermarks as durable as what Write returns nil for: on the synchronous
 	// standbys too. It fails while they do not answer.
 	Confirm(ctx context.Context, shard telemetry.ShardID) (telemetry.Watermarks, error)
+	// NoteComplete records that the messages which a shard has acknowledged before a time are stored, unless the database has
+	// not reached the watermarks. shards is the number of shards in the cluster.
+	NoteComplete(ctx context.Context, shard telemetry.ShardID, shards uint32, until time.Time, at telemetry.Watermarks) error
+	// BatchWindow returns how long rows may wait, or 0. It does not block.
+	BatchWindow() time.Duration
+	// WriteWindow is Write for a flush of any size. It does not use the flush after it has returned.
+	WriteWindow(context.Context, *window.Flush) error
+	// UpdateDevices commits the Updates of a batch without rows, if the live watermark is at its From and To.
+	UpdateDevices(ctx context.Context, b *telemetry.Batch) error
 }
 
 // Replica is the replica of a shard whose rows are flushed.
@@ -113,7 +118,6 @@ type Node struct {
 	sized   bool // flushes into files grow with the shard
 	local   LocalStore
 	shared  SharedStore
-	can     abilities
 
 	any     chan struct{} // turns of gathering and writing; of a shared database the live lanes
 	late    chan struct{} // the late lanes: one at a time
@@ -138,7 +142,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, local Local
 		cfg.GapAfter = gapAfterDefault
 	}
 	n := &Node{
-		logger: logger, metrics: newMetrics(reg), cfg: cfg, local: local, shared: shared, can: newAbilities(local, shared),
+		logger: logger, metrics: newMetrics(reg), cfg: cfg, local: local, shared: shared,
 		any: make(chan struct{}, cfg.AtOnce), late: make(chan struct{}, 1), backlog: make(chan struct{}, 1),
 		windows: make(chan struct{}, 1), sorting: make(chan struct{}, 1),
 	}

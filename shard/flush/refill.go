@@ -205,7 +205,7 @@ func (f *Flusher) refilled(l *lane, to, at uint64) {
 // continues. The loss is recorded in the database among the refused rows. The error is
 // device.ErrNotFound if nothing is lost.
 func (f *Flusher) AcceptLoss() error {
-	if l := f.node.can.losses; l != nil {
+	if l := f.node.local; l != nil {
 		return l.AcceptLoss(f.id)
 	}
 	f.mu.Lock()
@@ -226,7 +226,7 @@ func (f *Flusher) AcceptLoss() error {
 
 // Lost describes what is lost and not accepted, in all lanes; "" when nothing is.
 func (f *Flusher) Lost() string {
-	if l := f.node.can.losses; l != nil {
+	if l := f.node.local; l != nil {
 		return l.Lost(f.id)
 	}
 	f.mu.Lock()

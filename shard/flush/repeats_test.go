@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/bench/blocktest"
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
@@ -34,6 +35,10 @@ func (s files) Digest(id telemetry.ShardID, from, to uint64) ([16]byte, bool) {
 	seg, ok, err := s.Find(context.Background(), id, from, to)
 	return seg.Digest, ok && err == nil
 }
+
+func (files) Lost(telemetry.ShardID) string { return "" }
+
+func (files) AcceptLoss(telemetry.ShardID) error { return device.ErrNotFound }
 
 // trio is a shard of three replicas without raft: all apply one log, each has files of its own.
 type trio struct {

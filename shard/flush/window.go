@@ -29,14 +29,6 @@ const (
 	lateShare = 4
 )
 
-// WindowStore is a SharedStore that can hold live rows back.
-type WindowStore interface {
-	// BatchWindow returns how long rows may wait, or 0. It does not block.
-	BatchWindow() time.Duration
-	// WriteWindow is Write for a flush of any size. It does not use the flush after it has returned.
-	WriteWindow(context.Context, *window.Flush) error
-}
-
 // windowState belongs to the live lane.
 type windowState struct {
 	term      uint64
@@ -49,7 +41,7 @@ type windowState struct {
 
 // BatchWindow returns how long live rows are held back, or 0.
 func (f *Flusher) BatchWindow() time.Duration {
-	if store := f.node.can.window; store != nil && f.Window != nil {
+	if store := f.node.shared; store != nil && f.Window != nil {
 		return store.BatchWindow()
 	}
 	return 0
@@ -174,7 +166,7 @@ func (f *Flusher) flushWindow(ctx context.Context, l *lane, term uint64) error {
 	if f.machine.Progress().Term > term || inTerm.Err() != nil {
 		return errDeposed
 	}
-	if err := f.node.can.window.WriteWindow(inTerm, flush); err != nil {
+	if err := f.node.shared.WriteWindow(inTerm, flush); err != nil {
 		if inTerm.Err() != nil {
 			return context.Cause(inTerm) // the next term begins by reading the watermarks
 		}

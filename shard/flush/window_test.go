@@ -53,6 +53,12 @@ func (s *windowLog) Confirm(context.Context, telemetry.ShardID) (telemetry.Water
 	return s.at, nil
 }
 
+func (*windowLog) NoteComplete(context.Context, telemetry.ShardID, uint32, time.Time, telemetry.Watermarks) error {
+	return nil
+}
+
+func (*windowLog) UpdateDevices(context.Context, *telemetry.Batch) error { return nil }
+
 // sendForAnHour applies a message every ten seconds, and returns the number of rows that are flushed.
 func sendForAnHour(t *testing.T, dir string, s *windowLog) (flushed int) {
 	r := newRig(t)

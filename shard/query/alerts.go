@@ -10,11 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// alertFiles is implemented by a LocalStore that keeps alerts.
-type alertFiles interface {
-	Alerts(context.Context, telemetry.ShardID, uint64, alertquery.Query, alertquery.Attribute) ([]telemetry.Anomaly, error)
-}
-
 // ServeAlerts answers a request of package history.
 func (r *Reader) ServeAlerts(ctx context.Context, request []byte, write func(frame []byte) error) error {
 	shard := r.machine.AlertList()
@@ -23,11 +18,10 @@ func (r *Reader) ServeAlerts(ctx context.Context, request []byte, write func(fra
 }
 
 func (r *Reader) storedAlerts(ctx context.Context, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
-	files := r.can.alertFiles
-	if files == nil {
+	if r.local == nil {
 		return nil, fmt.Errorf("shard %d has moved to a database: %w", r.shard, store.ErrUnavailable)
 	}
-	return files.Alerts(ctx, r.shard, r.machine.Progress().Durable, q, current)
+	return r.local.Alerts(ctx, r.shard, r.machine.Progress().Durable, q, current)
 }
 
 // alertDeleted hides the alerts of a deleted device for as long as a store may have them.

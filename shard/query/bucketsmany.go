@@ -16,12 +16,6 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// manyAggregator is a SharedStore that aggregates many devices in one statement.
-type manyAggregator interface {
-	AggregateMany(context.Context, telemetry.ShardID, *store.AggregateMany, *store.Required,
-		func(telemetry.Watermarks) ([]store.Fresh, error)) ([]store.DeviceBuckets, error)
-}
-
 // freshPointsMax bounds the unflushed readings of one statement. Devices with further ones are skipped.
 const freshPointsMax = 256 << 10
 
@@ -30,8 +24,6 @@ func (r *Reader) ForBuckets() *aggregate.Shard {
 	s := r.machine.AggregateShard(r)
 	if r.local == nil {
 		s.Buckets = r.Buckets
-	}
-	if r.can.aggregateMany != nil {
 		s.BucketsOfMany = r.untieredBuckets
 	}
 	return s
@@ -50,7 +42,7 @@ func (r *Reader) bucketsOfMany(ctx context.Context, q *store.AggregateMany) ([]s
 	}
 	for range sharedTries {
 		u, followed := r.machine.Unflushed(), r.Followed.Load()
-		out, err := r.can.aggregateMany.AggregateMany(ctx, r.shard, q, &required, func(have telemetry.Watermarks) ([]store.Fresh, error) {
+		out, err := r.shared.AggregateMany(ctx, r.shard, q, &required, func(have telemetry.Watermarks) ([]store.Fresh, error) {
 			blocks, ok := r.machine.Behind(u, have)
 			if !ok {
 				return nil, errAhead

@@ -6,19 +6,12 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // A database that fails over may lose rows that a device sent while it was in another shard. Only that shard's log still has
 // them, so a query requires that the database has again what the earlier shards had flushed.
-
-// Flushes is implemented by Others that can tell how far a shard is flushed, according to its log.
-type Flushes interface {
-	// Flushed returns errors.ErrUnsupported if the leader is of an earlier release.
-	Flushed(context.Context, telemetry.ShardID) (telemetry.Watermarks, error)
-}
 
 // flushed caches the answers of earlier shards. Any answer from after the latest resize covers all rows that have left them.
 type flushed struct {
@@ -56,8 +49,7 @@ func (f *flushed) check(err error) {
 // required returns the watermarks that the database must have reached for a complete answer about a device; nil if the device
 // has never moved.
 func (r *Reader) required(ctx context.Context, device string) (*store.Required, error) {
-	others := ability.Of[Flushes](r.Earlier, r.Others)
-	if others == nil || r.shared == nil {
+	if r.Others == nil || r.shared == nil {
 		return nil, nil
 	}
 	attempt, required := r.machine.Resizes(), store.Required{}
@@ -65,9 +57,7 @@ func (r *Reader) required(ctx context.Context, device string) (*store.Required, 
 		w, ok := r.flushed.lookup(attempt, id)
 		if !ok {
 			var err error
-			if w, err = others.Flushed(ctx, id); errors.Is(err, errors.ErrUnsupported) {
-				continue
-			} else if err != nil {
+			if w, err = r.Others.Flushed(ctx, id); err != nil {
 				return nil, fmt.Errorf("query shard %d, which had the device before a resize: %w", id, err)
 			}
 			r.flushed.put(attempt, id, w)

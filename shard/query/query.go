@@ -10,6 +10,9 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/internal/storage/window"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -26,6 +29,10 @@ type LocalStore interface {
 	// Aggregate is Read for buckets, of what is stored and of fresh readings in ascending order. A reading
 	// in both counts once.
 	Aggregate(ctx context.Context, shard telemetry.ShardID, upTo uint64, q store.Aggregate, fresh []store.Point) (buckets []store.Bucket, covered uint64, err error)
+	// ReadMany is Read for many series at once.
+	ReadMany(ctx context.Context, shard telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error)
+	PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (scan.Stored, error)
+	Alerts(context.Context, telemetry.ShardID, uint64, alertquery.Query, alertquery.Attribute) ([]telemetry.Anomaly, error)
 }
 
 // SharedStore is one database for all replicas.
@@ -36,6 +43,17 @@ type SharedStore interface {
 	// Aggregate answers with buckets of the readings in one snapshot and of those that it lacks, which
 	// the question gets from lacks, given up to which index the snapshot holds each lane.
 	Aggregate(ctx context.Context, shard telemetry.ShardID, q store.Aggregate, lacks func(telemetry.Watermarks) (store.Fresh, error)) ([]store.Bucket, error)
+	// ReadMany is Read for many series at once.
+	ReadMany(ctx context.Context, shard telemetry.ShardID, queries []store.Query) ([][]store.Point, telemetry.Watermarks, error)
+	ScanPage(telemetry.ShardID, *scan.Request, scan.Deletions, *store.Required, func(telemetry.Watermarks) error) scan.Page
+	// AggregateMany aggregates many devices in one statement.
+	AggregateMany(context.Context, telemetry.ShardID, *store.AggregateMany, *store.Required,
+		func(telemetry.Watermarks) ([]store.Fresh, error)) ([]store.DeviceBuckets, error)
+	// Tier returns a catalog that lists all readings which had left the database before the call. A reading can be in both
+	// places, so results are merged by reading, never by bucket.
+	Tier(context.Context) (*tier.Catalog, error)
+	ReadTier(context.Context, store.Query) ([]store.Point, error)
+	PlanTier(context.Context, *scan.Request, scan.Deletions) (scan.Stored, error)
 }
 
 // Reader reads the rows of one shard.
@@ -44,13 +62,10 @@ type Reader struct {
 	machine *machine.Machine
 	local   LocalStore
 	shared  SharedStore
-	can     abilities
 	// Followed is up to which entry the rows of deleted devices have left the store.
 	Followed atomic.Uint64
 	// Others is set before the first question.
 	Others Others
-	// Earlier has the further abilities of Others. It may be nil.
-	Earlier Earlier
 	// Window is set before the first question, and may be nil.
 	Window *window.Buffer
 
@@ -60,7 +75,7 @@ type Reader struct {
 
 // New returns a reader of what m and a store have; exactly one of the stores is not nil.
 func New(shard telemetry.ShardID, m *machine.Machine, local LocalStore, shared SharedStore) *Reader {
-	return &Reader{shard: shard, machine: m, local: local, shared: shared, can: newAbilities(local, shared)}
+	return &Reader{shard: shard, machine: m, local: local, shared: shared}
 }
 
 // deletion is the latest one of a device with its data, zero without any. followed: the store has nothing from before.
@@ -148,7 +163,7 @@ func (r *Reader) Readings(ctx context.Context, q store.Query) ([]store.Point, er
 // Buckets answers in buckets. A bucket does not tell which readings are in it, so what was sent again is found
 // before they are counted.
 func (r *Reader) Buckets(ctx context.Context, q store.Aggregate) ([]store.Bucket, error) {
-	if r.can.tier != nil {
+	if r.shared != nil {
 		return r.splitBuckets(ctx, q)
 	}
 	return r.storedBuckets(ctx, q)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -147,35 +146,21 @@ func readEach(queries []store.Query, read func(store.Query) ([]store.Point, erro
 	return points, nil
 }
 
-// manyLocal, manyShared and manyOthers are implemented by a LocalStore, a SharedStore and Others that read many series at once.
-type (
-	manyLocal interface {
-		ReadMany(ctx context.Context, shard telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error)
-	}
-	manyShared interface {
-		ReadMany(ctx context.Context, shard telemetry.ShardID, queries []store.Query) ([][]store.Point, telemetry.Watermarks, error)
-	}
-	manyOthers interface {
-		ReadingsOfMany(ctx context.Context, shard telemetry.ShardID, queries []store.Query) ([][]store.Point, error)
-	}
-)
-
-// stored asks the store. ok is false if it cannot read many series, or is a database that has lost rows which only retained blocks have.
+// stored asks the store. ok is false if it is a database that has lost rows which only retained blocks have.
 func (b *batch) stored(ctx context.Context, queries []store.Query) (points [][]store.Point, ok bool, err error) {
 	u, have := &b.unflushed, telemetry.Watermarks{}
-	local, shared := b.can.manyLocal, b.can.manyShared
-	isLocal, isShared := local != nil, shared != nil
+	isLocal, isShared := b.local != nil, b.shared != nil
 	switch resumes := len(queries) == 1 && queries[0].After != nil; { // a further page of one series
 	case isLocal && resumes:
 		points = make([][]store.Point, 1)
 		points[0], _, err = b.local.Read(ctx, b.shard, u.Durable, queries[0])
 	case isLocal:
-		points, err = local.ReadMany(ctx, b.shard, u.Durable, queries)
+		points, err = b.local.ReadMany(ctx, b.shard, u.Durable, queries)
 	case isShared && resumes:
 		points = make([][]store.Point, 1)
 		points[0], have, err = b.shared.Read(ctx, b.shard, queries[0])
 	case isShared:
-		points, have, err = shared.ReadMany(ctx, b.shard, queries)
+		points, have, err = b.shared.ReadMany(ctx, b.shard, queries)
 	}
 	return points, isLocal || isShared && have.Low() >= u.Durable && have.To[telemetry.LaneLate] >= u.Watermarks.To[telemetry.LaneLate], err
 }
@@ -184,16 +169,9 @@ func (b *batch) stored(ctx context.Context, queries []store.Query) (points [][]s
 const earlierAtOnce = 32
 
 // addEarlier is withEarlier for many queries.
-func (b *batch) addEarlier(ctx context.Context, queries []store.Query, points [][]store.Point) (err error) {
+func (b *batch) addEarlier(ctx context.Context, queries []store.Query, points [][]store.Point) error {
 	byShard := map[telemetry.ShardID][]int{}
-	others := ability.Of[manyOthers](b.Earlier, b.Others)
 	for i, q := range queries {
-		if others == nil {
-			if points[i], err = b.withEarlier(ctx, q, points[i]); err != nil {
-				return err
-			}
-			continue
-		}
 		for _, id := range b.earlier(q.Device) {
 			byShard[id] = append(byShard[id], i)
 		}
@@ -204,7 +182,7 @@ func (b *batch) addEarlier(ctx context.Context, queries []store.Query, points []
 			for _, i := range positions {
 				some = append(some, queries[i])
 			}
-			more, err := others.ReadingsOfMany(ctx, id, some)
+			more, err := b.Others.ReadingsOfMany(ctx, id, some)
 			if err != nil {
 				return errEarlier(id, err)
 			}

@@ -5,21 +5,10 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
-)
-
-// scanLocal and scanShared are implemented by a LocalStore and a SharedStore that can scan.
-type (
-	scanLocal interface {
-		PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (scan.Stored, error)
-	}
-	scanShared interface {
-		ScanPage(telemetry.ShardID, *scan.Request, scan.Deletions, *store.Required, func(telemetry.Watermarks) error) scan.Page
-	}
 )
 
 // Scan implements scan.Source.
@@ -49,11 +38,8 @@ func (r *Reader) newScan(request *scan.Request) *shardScan {
 
 func (s *shardScan) run(ctx context.Context, visit func(*scan.Slice) error) error {
 	plan := s.planLocal
-	switch {
-	case s.can.scanShared != nil:
+	if s.shared != nil {
 		plan = s.planShared
-	case s.can.scanLocal == nil:
-		return devicescan.Source(s.Readings).Scan(ctx, s.request, visit)
 	}
 	err := scan.Merge(ctx, s.request, plan, func(slice *scan.Slice) error {
 		s.unflushed.dropRolledUp(slice)
@@ -65,7 +51,7 @@ func (s *shardScan) run(ctx context.Context, visit func(*scan.Slice) error) erro
 
 func (s *shardScan) planLocal(ctx context.Context) ([]scan.Page, func(), error) {
 	u := s.machine.Unflushed()
-	stored, err := s.can.scanLocal.PlanScan(ctx, s.shard, u.Durable, s.request, s.deleted)
+	stored, err := s.local.PlanScan(ctx, s.shard, u.Durable, s.request, s.deleted)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read stored rows of shard %d: %w", s.shard, err)
 	}
@@ -101,7 +87,7 @@ func (s *shardScan) planShared(ctx context.Context) ([]scan.Page, func(), error)
 		u.Blocks, _ = s.machine.Behind(u, *s.fallen)
 		low, late = min(low, s.fallen.Low()), min(late, s.fallen.To[telemetry.LaneLate])
 	}
-	page := s.can.scanShared.ScanPage(s.shard, s.request, s.deleted, &required, func(have telemetry.Watermarks) error {
+	page := s.shared.ScanPage(s.shard, s.request, s.deleted, &required, func(have telemetry.Watermarks) error {
 		if hasFallen(have, low, late) {
 			s.fallen = &have
 			return errStale

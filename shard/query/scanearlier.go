@@ -11,17 +11,11 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device/tombstones"
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/stream"
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
-
-// scanOthers is implemented by Others that reach ServeScan.
-type scanOthers interface {
-	Scan(ctx context.Context, shard telemetry.ShardID, request []byte) (*stream.Reader, error)
-}
 
 // earlierScan reads the rows that one shard stored for some devices before a resize. Each of its slices is a page.
 type earlierScan struct {
@@ -49,13 +43,9 @@ func (s *shardScan) earlierPages() (pages []scan.Page, release func()) {
 }
 
 func (e *earlierScan) open(ctx context.Context, rows *scan.Rows) (err error) {
-	others := ability.Of[scanOthers](e.scan.Earlier, e.scan.Others)
-	if others == nil {
-		return errEarlier(e.shard, errors.ErrUnsupported)
-	}
 	skipped, _ := slices.BinarySearch(e.positions, rows.First)
 	e.positions = e.positions[skipped:]
-	if e.frames, err = others.Scan(ctx, e.shard, e.encodeRequest()); err != nil {
+	if e.frames, err = e.scan.Others.Scan(ctx, e.shard, e.encodeRequest()); err != nil {
 		return errEarlier(e.shard, err)
 	}
 	return e.readAhead(ctx, rows)

@@ -10,18 +10,9 @@ import (
 	"github.com/sluice-iot/sluice/store"
 )
 
-// tieredStore is a SharedStore whose old readings may be in object storage. A reading can be in both places, so results are
-// merged by reading, never by bucket.
-type tieredStore interface {
-	// Tier returns a catalog that lists all readings which had left the database before the call.
-	Tier(context.Context) (*tier.Catalog, error)
-	ReadTier(context.Context, store.Query) ([]store.Point, error)
-	PlanTier(context.Context, *scan.Request, scan.Deletions) (scan.Stored, error)
-}
-
 // catalog returns that of a database, which is empty without a tier.
 func (r *Reader) catalog(ctx context.Context) (*tier.Catalog, error) {
-	if t := r.can.tier; t != nil {
+	if t := r.shared; t != nil {
 		return t.Tier(ctx)
 	}
 	return &tier.Catalog{}, nil
@@ -29,7 +20,7 @@ func (r *Reader) catalog(ctx context.Context) (*tier.Catalog, error) {
 
 // withTiered completes an answer of a database. A full page limits the period, which often saves all requests.
 func (r *Reader) withTiered(ctx context.Context, q store.Query, points []store.Point) ([]store.Point, error) {
-	t := r.can.tier
+	t := r.shared
 	if t == nil {
 		return points, nil
 	}
@@ -52,7 +43,7 @@ func (s *shardScan) planTiered(ctx context.Context) (plan scan.Stored, check fun
 	plan.Release = func() {}
 	if n := len(planned.Objects); n > 0 {
 		last = planned.Objects[n-1].To
-		plan, err = s.can.tier.PlanTier(ctx, s.request, s.deleted)
+		plan, err = s.shared.PlanTier(ctx, s.request, s.deleted)
 	}
 	return plan, func() error {
 		now, err := s.catalog(ctx)

@@ -56,7 +56,7 @@ func (s *Store) lasting(id telemetry.ShardID, now time.Time) (absence, bool) {
 	return *have, true
 }
 
-// Lost implements flush.Losses.
+// Lost implements flush.LocalStore.
 func (s *Store) Lost(id telemetry.ShardID) string {
 	gone, ok := s.lasting(id, time.Now())
 	if !ok {
@@ -77,7 +77,7 @@ func (s *Store) Lost(id telemetry.ShardID) string {
 		"and configuring it on all nodes brings them back (see \"Rows in two stores\" in docs/reference/old-databases.md); or accept the loss with `sluice shards accept-loss %d`", what, id)
 }
 
-// AcceptLoss implements flush.Losses.
+// AcceptLoss implements flush.LocalStore.
 func (s *Store) AcceptLoss(id telemetry.ShardID) error {
 	if _, ok := s.lasting(id, time.Now()); !ok {
 		return fmt.Errorf("shard %d has lost nothing: %w", id, device.ErrNotFound)

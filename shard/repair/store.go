@@ -83,7 +83,7 @@ func (s *Store) Delete(ctx context.Context, id telemetry.ShardID, list []telemet
 	return err
 }
 
-// DeleteRanges implements erase.RangeStore.
+// DeleteRanges implements erase.Store.
 func (s *Store) DeleteRanges(ctx context.Context, id telemetry.ShardID, list []telemetry.RangeDeletion) error {
 	err := s.Store.DeleteRanges(ctx, id, list)
 	if errors.Is(err, parquet.ErrSync) {

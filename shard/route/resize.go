@@ -161,7 +161,7 @@ func (e Earlier) Buckets(ctx context.Context, id telemetry.ShardID, q store.Aggr
 	return e.buckets(Exempt(ctx), id, q)
 }
 
-// Flushed implements query.Flushes.
+// Flushed implements query.Others.
 func (e Earlier) Flushed(ctx context.Context, id telemetry.ShardID) (telemetry.Watermarks, error) {
 	b, err := e.ask(Exempt(ctx), id, 0, []byte{rpc.Flushed})
 	if errors.Is(err, rpc.ErrVersion) {

@@ -53,7 +53,7 @@ type Directory interface {
 
 // Router finds the leader of a shard from any node and asks it.
 type Router struct {
-	// Fitness extends the caller. It may be nil, and is set before the first request.
+	// Fitness may be nil, and is set before the first request.
 	Fitness Fitness
 
 	self   string // peer id of this node
@@ -75,7 +75,6 @@ type Router struct {
 func New(self string, host Host, caller Caller, dir Directory) *Router {
 	r := &Router{self: self, host: host, caller: caller, dir: dir, hints: map[telemetry.ShardID]string{}, retained: map[telemetry.ShardID]*retainedQueue{}}
 	r.hinted = map[telemetry.ShardID]time.Time{}
-	r.Fitness, _ = caller.(Fitness)
 	r.underway.leader = r.known
 	return r
 }

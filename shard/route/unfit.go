@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Fitness is an optional interface of a Caller.
+// Fitness tells which peers are slow.
 type Fitness interface {
 	// Unfit reports whether a peer may keep requests waiting although it is connected. It must not block.
 	Unfit(peer string) bool

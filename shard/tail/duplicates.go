@@ -19,24 +19,16 @@ const (
 	lookupPointsMax = 20_000
 )
 
-// WindowedReplica is a Replica that may hold rows back from its store.
-type WindowedReplica interface {
-	// HoldsRows reports whether it does so now. It does not block.
-	HoldsRows() bool
-	// Readings returns stored and waiting readings. Of equal ones, it returns the first to arrive.
-	Readings(context.Context, store.Query) ([]store.Point, error)
-}
-
 // duplicateFinder serves one chunk.
 type duplicateFinder struct {
-	replica WindowedReplica // nil if flushes decide
-	durable uint64          // the store has decided up to this entry
+	replica Replica // nil if flushes decide
+	durable uint64  // the store has decided up to this entry
 	lookups int
 }
 
 func (r *Reader) newDuplicateFinder(durable uint64) duplicateFinder {
-	if replica := r.Windowed; replica != nil && replica.HoldsRows() {
-		return duplicateFinder{replica: replica, durable: durable}
+	if r.replica.HoldsRows() {
+		return duplicateFinder{replica: r.replica, durable: durable}
 	}
 	return duplicateFinder{}
 }

@@ -27,7 +27,7 @@ type Store interface {
 	CountFeed(ctx context.Context, shard telemetry.ShardID, from, upTo uint64) (uint64, error)
 }
 
-// Journal is a Store that serves the feed from a copy of the rows, which it writes only while there are consumers.
+// Journal belongs to a Store that serves the feed from a copy of the rows, which it writes only while there are consumers.
 type Journal interface {
 	// TrimFeed removes the copies of the entries up to upTo that are past their retention, and of those up to read that are
 	// older than keep.
@@ -40,6 +40,10 @@ type Replica interface {
 	Request(ctx context.Context, request []byte) error
 	// Hurry flushes the entries up to an index without waiting for the flush interval. It does not block.
 	Hurry(upTo uint64)
+	// HoldsRows reports whether it does so now. It does not block.
+	HoldsRows() bool
+	// Readings returns stored and waiting readings. Of equal ones, it returns the first to arrive.
+	Readings(context.Context, store.Query) ([]store.Point, error)
 }
 
 const (
@@ -53,13 +57,10 @@ const (
 
 // Reader answers the requests for one shard. Its methods may be called from any goroutine.
 type Reader struct {
-	// Windowed extends the replica. It may be nil, and is set before the first read.
-	Windowed WindowedReplica
-
 	shard   telemetry.ShardID
 	machine *machine.Machine
 	store   Store
-	journal Journal // nil unless store is one
+	journal Journal // nil with the embedded store
 	replica Replica
 	cache   *Cache
 
@@ -69,12 +70,9 @@ type Reader struct {
 	emptied bool            // the journal has been emptied since the last consumer was deleted
 }
 
-// New returns the reader of a replica.
-func New(shard telemetry.ShardID, m *machine.Machine, s Store, replica Replica, cache *Cache) *Reader {
-	r := &Reader{shard: shard, machine: m, store: s, replica: replica, cache: cache, heads: map[string]head{}}
-	r.journal, _ = s.(Journal)
-	r.Windowed, _ = replica.(WindowedReplica)
-	return r
+// New returns the reader of a replica. journal is nil if the store has none.
+func New(shard telemetry.ShardID, m *machine.Machine, s Store, journal Journal, replica Replica, cache *Cache) *Reader {
+	return &Reader{shard: shard, machine: m, store: s, journal: journal, replica: replica, cache: cache, heads: map[string]head{}}
 }
 
 // Respond answers a request. The replica must lead the shard.

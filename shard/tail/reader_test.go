@@ -2,6 +2,7 @@ package tail
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -49,7 +50,7 @@ func newLeader(tb testing.TB) *leader {
 	}
 	l, local := &leader{TB: tb, files: files}, repair.New(logger, files, func(err error) { tb.Error(err) })
 	m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})
-	l.Reader = New(0, m, local, l, NewCache())
+	l.Reader = New(0, m, local, nil, l, NewCache())
 	l.flusher = flush.New(logger, prometheus.NewRegistry(), flush.Config{Interval: time.Hour, AtOnce: 1}, local, nil).Flusher(0, m, l)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -146,6 +147,12 @@ func (l *leader) scramble(rng *rand.Rand) (readings int) {
 	}
 	l.publish(ms...)
 	return readings
+}
+
+func (*leader) HoldsRows() bool { return false }
+
+func (*leader) Readings(context.Context, store.Query) ([]store.Point, error) {
+	return nil, errors.New("no rows are held back")
 }
 
 func TestEveryPositionResumesAlikeFromLogAndStore(t *testing.T) {

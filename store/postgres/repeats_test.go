@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
+	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -99,7 +100,7 @@ func TestWhatIsSentAgainIsOneRow(t *testing.T) {
 		d := blocktest.NewForgetful("pump", seed)
 		check := func(step int) {
 			t.Helper()
-			u := query.New(3, l.machine, nil, l.db)
+			u := query.New(3, l.machine, nil, untiered{l.db})
 			scantest.Compare(t, u, devicescan.Source(u.Readings), scan.Request{Devices: []string{"pump"}, To: math.MaxInt64})
 			points, err := u.Readings(t.Context(), blocktest.All(d.Device))
 			if err != nil {
@@ -193,4 +194,13 @@ func TestLanesDoNotBothStoreAReading(t *testing.T) {
 	if rows := one[int64](t, url, "select count(*) from telemetry where device_id = 'pump'"); rows != 1 {
 		t.Errorf("%d rows of one reading", rows)
 	}
+}
+
+// untiered is a database whose tier has no objects.
+type untiered struct{ *DB }
+
+func (untiered) ReadTier(context.Context, store.Query) ([]store.Point, error) { return nil, nil }
+
+func (untiered) PlanTier(context.Context, *scan.Request, scan.Deletions) (scan.Stored, error) {
+	return scan.Stored{Release: func() {}}, nil
 }

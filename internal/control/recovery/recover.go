@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/wal"
 )
 
 // Request says which nodes are left, and what to do.
@@ -49,7 +50,7 @@ type Node struct {
 	Logger   *slog.Logger
 	Identity *cluster.Identity
 	Data     string // its directory
-	Meta     meta.Stores
+	Meta     *wal.Group
 	Shard    func(telemetry.ShardID) shard.Log
 
 	Files    Files    // nil with a database

@@ -17,12 +17,12 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/recovery/lostquorum"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
 	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/wal"
 )
 
 // Survey is what a stopped node has of its cluster, and what becomes of it if only the
@@ -86,8 +86,8 @@ const (
 )
 
 // ReadMeta reads the meta group as the log of a node has it. data is the node's directory.
-func ReadMeta(logger *slog.Logger, data string, log meta.Stores) (*meta.Stopped, error) {
-	snaps, err := snapfile.Open(filepath.Join(data, "meta"), 2, obs.Hclog(logger, hclog.Warn), atrest.Of(log))
+func ReadMeta(logger *slog.Logger, data string, log *wal.Group) (*meta.Stopped, error) {
+	snaps, err := snapfile.Open(filepath.Join(data, "meta"), 2, obs.Hclog(logger, hclog.Warn), log.Keyring())
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of the meta group: %w", err)
 	}

@@ -57,6 +57,8 @@ func (c *commits) seen() []telemetry.Publish {
 	return slices.Clone(c.got)
 }
 
+func (*commits) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 func open(t *testing.T, cfg Config) *Publisher {
 	t.Helper()
 	if cfg.ClientID == "" {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/sluice-iot/sluice/internal/lib/ability"
 )
 
 // ErrKey is wrapped by errors about intact data whose operator key is not in the keyring.
@@ -29,19 +27,6 @@ func NewKeyring(keys []Key, encrypt bool) *Keyring {
 		return nil
 	}
 	return &Keyring{keys: keys, encrypt: encrypt}
-}
-
-// Encrypted is a log that may have a keyring.
-type Encrypted interface {
-	Keyring() *Keyring
-}
-
-// Of returns the keyring of a raft group's log, nil if it has none: snapshots are encrypted as their log is.
-func Of(log any) *Keyring {
-	if l := ability.Of[Encrypted](nil, log); l != nil {
-		return l.Keyring()
-	}
-	return nil
 }
 
 // Current is the id of the key that new files get, "" for plain text.

@@ -20,6 +20,6 @@
 //
 // Example:
 //
-//	snaps, err := snapfile.Open(dir, 2, logger, atrest.Of(log))
+//	snaps, err := snapfile.Open(dir, 2, logger, log.Keyring())
 //	r, err := raft.NewRaft(conf, fsm, log, log, snaps, transport)
 package snapfile

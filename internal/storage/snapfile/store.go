@@ -26,7 +26,7 @@ type Store struct {
 	keys *atrest.Keyring
 }
 
-// Open makes the directory, durably, and keeps the latest retain snapshots in it. keys is atrest.Of the group's log.
+// Open makes the directory, durably, and keeps the latest retain snapshots in it. keys is the keyring of the group's log.
 func Open(dir string, retain int, logger hclog.Logger, keys *atrest.Keyring) (*Store, error) {
 	if retain < 2 {
 		return nil, fmt.Errorf("open snapshots: retain count is %d, want at least 2 so that there is a fallback while one is written", retain)
