@@ -177,7 +177,6 @@ func (s *Server) computeBuckets(ctx context.Context, q aggregate.Query) (aggrega
 	bounded, cancel := context.WithTimeout(ctx, bucketsTimeout)
 	defer cancel()
 	q.Declared = s.backend.Sensors.For(q.Sensors)
-	q.Version11 = true
 	page, err := aggregate.Run(bounded, s.backend.Buckets, q, memory)
 	switch {
 	case aggregate.IsRefusal(err):

@@ -162,8 +162,7 @@ const (
 	behindMax = time.Minute
 )
 
-// ErrNotYet says that the cluster cannot take records for now, and that this is no trouble: it does not exist, or has
-// nodes of an earlier version.
+// ErrNotYet says that the cluster cannot take records for now, and that this is no trouble: it does not exist yet.
 var ErrNotYet = errors.New("the cluster has no audit log yet")
 
 // Run sends records to the shard of the log until ctx ends. send returns when the shard has applied a request, and is

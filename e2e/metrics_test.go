@@ -17,13 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
-// misnamed are released metrics whose names break a rule, and what is there in their place.
-var misnamed = map[string]string{
-	"sluice_gossip_members_count":            "sluice_gossip_members",
-	"sluice_shard_replicas_building_count":   "sluice_shard_replicas_building",
-	"sluice_shard_replicas_abstaining_count": "sluice_shard_replicas_abstaining",
-}
-
 // testMetricsAreNamedByTheRules of promtool check metrics, with everything configured that
 // has any.
 func testMetricsAreNamedByTheRules(t *testing.T, text []byte) {
@@ -31,22 +24,8 @@ func testMetricsAreNamedByTheRules(t *testing.T, text []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := map[string]bool{}
 	for _, p := range problems {
-		if found[p.Metric] = true; misnamed[p.Metric] == "" {
-			t.Errorf("%s: %s", p.Metric, p.Text)
-		}
-	}
-	for old, replacement := range misnamed {
-		if !found[old] {
-			t.Errorf("%s is gone, or no problem any more", old)
-		}
-		if !bytes.Contains(text, []byte("\n# TYPE "+replacement+" ")) {
-			t.Errorf("there is no %s", replacement)
-		}
-		if !bytes.Contains(text, []byte("# HELP "+old+" Deprecated, use "+replacement+".")) {
-			t.Errorf("the help of %s does not name %s", old, replacement)
-		}
+		t.Errorf("%s: %s", p.Metric, p.Text)
 	}
 }
 

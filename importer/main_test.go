@@ -36,6 +36,8 @@ func newSink() *sink {
 	return &sink{scanner: telemetry.NewScanner(), readings: map[string][]string{}, seen: map[string]bool{}}
 }
 
+func (*sink) Disconnected(string, telemetry.Transmission, telemetry.ShardMask) {}
+
 func (s *sink) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	s.mu.Lock()
 	res := telemetry.Result{Applied: 1}

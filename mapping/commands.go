@@ -210,6 +210,3 @@ func (m *Mapper) setCommands(commands []*command) {
 		(*changed)()
 	}
 }
-
-// commandsHeading begins the last section of a built-in mapping.
-const commandsHeading = "\n# Commands"

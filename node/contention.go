@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 )
 
-// askContention is sent by a node with a busy connection, see broker/DESIGN.md. Earlier releases do not know it.
+// askContention is sent by a node with a busy connection, see broker/DESIGN.md.
 var askContention = noderpc.Method[struct{}, broker.Contention]{Name: "contention"}
 
 func (n *node) serveContention(b *broker.Broker) {

@@ -75,7 +75,7 @@ func (n *node) openFirmware() (err error) {
 	}
 	u.library = firmware.NewLibrary(firmware.Config{
 		URL: c.URL, OwnURL: own, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
-	}, firmwareDocuments{n.settings, n}, u.files)
+	}, firmwareDocuments{n.settings}, u.files)
 	stream.Serve(n.aws, u.library)
 	n.alarms.RegisterOwn(health.Coded(alarm.FirmwareUnavailable, func() []string { return u.library.Troubles(clock.Now()) }))
 	n.openRollouts()
@@ -86,7 +86,7 @@ func (n *node) openFirmware() (err error) {
 func (n *node) openRollouts() {
 	u, count := &n.updates, func() uint32 { return n.meta.State().Shards }
 	u.rollouts = rollout.New(n.logger, rollout.Deps{
-		Documents: firmwareDocuments{n.settings, n}, Library: u.library, Jobs: n.jobs, Shards: n.router, Count: count, Audit: n.audit.Record,
+		Documents: firmwareDocuments{n.settings}, Library: u.library, Jobs: n.jobs, Shards: n.router, Count: count, Audit: n.audit.Record,
 		WithheldBefore: n.withheldBefore,
 		Now:            func() time.Time { return n.sys.clock.Wall(time.Now()) },
 		Leader: func() (string, bool) {
@@ -129,10 +129,9 @@ func (n *node) firmwareRoom(size int64) error {
 		n.identity.Node(), free>>20, (size+1<<20-1)>>20, firmwareFreePercent)
 }
 
-// firmwareDocuments are the settings, which take nothing of firmware while a node would not serve it.
+// firmwareDocuments are the settings, with the errors of package manifest.
 type firmwareDocuments struct {
 	*settings.Settings
-	n *node
 }
 
 // Change implements firmware.Documents.

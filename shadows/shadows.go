@@ -29,10 +29,7 @@ func Serve(aws *awsiot.Service, shadows *shadow.Service) {
 		aws.Announce(prefix + "/update/delta")
 		aws.OnSubscribe(prefix+"/update/delta", func(ctx context.Context, s *awsiot.Subscription) error {
 			id := shadow.ID{Thing: s.Value("thing"), Name: s.Value("name")}
-			if err := shadows.Remind(ctx, id, prefix == named && id.Name == "", s.Client.ID); !errors.Is(err, rpc.ErrVersion) {
-				return err
-			}
-			return nil // a cluster that is being upgraded has no shadows yet
+			return shadows.Remind(ctx, id, prefix == named && id.Name == "", s.Client.ID)
 		})
 	}
 }

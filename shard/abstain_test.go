@@ -42,7 +42,7 @@ func TestReplicaWhoseRowsHaveRottedGivesNoVoteUntilTheyAreBack(t *testing.T) {
 		}
 		return damaged.abstentions() >= 5
 	})
-	eventually(t, "one replica is said to abstain", func() bool { return testutil.ToFloat64(damaged.host.metrics.abstaining[0]) == 1 })
+	eventually(t, "one replica is said to abstain", func() bool { return testutil.ToFloat64(damaged.host.metrics.abstaining) == 1 })
 	damaged.corruptRows.Store(false)
 	p.publish(3)
 	p.check(damaged)

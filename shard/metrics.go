@@ -22,10 +22,10 @@ type metrics struct {
 	stands        prometheus.Counter
 	handOvers     prometheus.Counter
 	members       *prometheus.CounterVec
-	building      obs.Gauges
+	building      prometheus.Gauge
 	damaged       prometheus.Counter
 	abstentions   prometheus.Counter
-	abstaining    obs.Gauges
+	abstaining    prometheus.Gauge
 	divergences   *prometheus.CounterVec
 }
 
@@ -37,13 +37,6 @@ const (
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
-	gauge := func(name, help string) obs.Gauges {
-		name = "sluice_shard_" + name
-		return obs.Gauges{
-			f.NewGauge(prometheus.GaugeOpts{Name: name, Help: help}),
-			f.NewGauge(prometheus.GaugeOpts{Name: name + "_count", Help: "Deprecated, use " + name + "."}),
-		}
-	}
 	m := &metrics{
 		entries:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_proposed_entries_total", Help: "Log entries proposed by shards that this node leads."}),
 		replay:        f.NewGauge(prometheus.GaugeOpts{Name: "sluice_shard_replay_estimate_seconds", Help: "Estimated time to replay this node's logs after a crash, excluding loading the snapshots."}),
@@ -54,10 +47,10 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		stands:        f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_stands_total", Help: "Elections this node started without waiting for a timeout."}),
 		handOvers:     f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_hand_overs_total", Help: "Leadership transfers to another replica."}),
 		members:       f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_member_changes_total", Help: "Membership changes in groups led by this node: add, promote, remove."}, []string{"change"}),
-		building:      gauge("replicas_building", "Replicas on this node that do not vote yet."),
+		building:      f.NewGauge(prometheus.GaugeOpts{Name: "sluice_shard_replicas_building", Help: "Replicas on this node that do not vote yet."}),
 		damaged:       f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_damaged_total", Help: "Snapshots of shards on this node that were found damaged."}),
 		abstentions:   f.NewCounter(prometheus.CounterOpts{Name: "sluice_shard_abstentions_total", Help: "Votes withheld and elections skipped because a replica is damaged and not yet repaired."}),
-		abstaining:    gauge("replicas_abstaining", "Replicas on this node that stay out of elections until they are repaired."),
+		abstaining:    f.NewGauge(prometheus.GaugeOpts{Name: "sluice_shard_replicas_abstaining", Help: "Replicas on this node that stay out of elections until they are repaired."}),
 		divergences:   f.NewCounterVec(prometheus.CounterOpts{Name: "sluice_shard_divergences_total", Help: "Times that a database or a replica had a different history than the log of a shard's leader."}, []string{"kind"}),
 	}
 	obs.Begin(m.divergences, divergedDatabase, divergedReplica)

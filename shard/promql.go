@@ -2,16 +2,12 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/rpc"
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,15 +30,6 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 		frames[i] = nil
 	}
 	return err
-}
-
-// withSource repeats a query device by device if a shard that had its devices before a resize cannot scan yet.
-func withSource[T any](s *Shard, query func(scan.Source) (T, error)) (T, error) {
-	result, err := query(s.machine.ValidReadings(s.rows))
-	if errors.Is(err, rpc.ErrVersion) {
-		return query(devicescan.Source(s.rows.Readings))
-	}
-	return result, err
 }
 
 // respondPromQL serves rpc.Series and rpc.Samples.
@@ -80,9 +67,8 @@ func (s *Shard) listSeries(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := withSource(s, func(source scan.Source) (*pushdown.ListResponse, error) {
-		return pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Past: s.machine, Source: source}, request)
-	})
+	source := s.machine.ValidReadings(s.rows)
+	page, err := pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Past: s.machine, Source: source}, request)
 	if err != nil {
 		return nil, err
 	}
@@ -94,28 +80,6 @@ func (s *Shard) readSamples(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := withSource(s, func(source scan.Source) ([][]pushdown.Sample, error) { return pushdown.Read(ctx, source, request) })
+	page, err := pushdown.Read(ctx, s.machine.ValidReadings(s.rows), request)
 	return pushdown.AppendSamples(nil, page), err
-}
-
-// readMany serves rpc.Many. It takes no turn, because the shard that asks holds one.
-func (s *Shard) readMany(ctx context.Context, body []byte) (out []byte, err error) {
-	in := wire.NewReader(body)
-	queries := make([]store.Query, in.Count(8))
-	for i := range queries {
-		if queries[i], err = rpc.DecodeQuery(in.Blob()); err != nil {
-			return nil, err
-		}
-	}
-	if in.Err() != nil {
-		return nil, fmt.Errorf("decode queries: %w", in.Err())
-	}
-	lists, err := read(ctx, s, func() ([][]store.Point, error) { return s.rows.ReadingsOfMany(ctx, queries) })
-	for _, points := range lists {
-		for i := range points {
-			points[i].Sensor = "" // it is that of the query
-		}
-		out = rpc.AppendPoints(out, points)
-	}
-	return out, err
 }

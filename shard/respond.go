@@ -93,8 +93,6 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 		}
 		points, err := s.Readings(ctx, q)
 		return rpc.AppendPoints(nil, points), err
-	case rpc.Many:
-		return s.readMany(ctx, body)
 	case rpc.Buckets:
 		q, err := rpc.DecodeAggregate(body)
 		if err != nil {

@@ -39,7 +39,7 @@ type Bucket struct {
 
 	First     float64 // the value of the earliest reading
 	FirstTime int64   // its time; of readings with one time any may be the first
-	NoFirst   bool    // First and FirstTime are unknown: a database and earlier releases do not report them
+	NoFirst   bool    // First and FirstTime are unknown: a database does not report them
 }
 
 // Avg is the mean of the bucket's readings.

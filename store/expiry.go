@@ -97,8 +97,16 @@ type Expiry struct {
 	Schedules      []Schedule     // at least one
 	Devices        map[string]int // indexes of Schedules; all other devices have the first
 	Version        uint64         // changes with Schedules and Devices
-	// Outline is nil below feature.Version11, where an hour has one piece and marked readings leave none.
+	// Outline describes the declared sensors. It is nil if there are none.
 	Outline func(series string) Outline
+}
+
+// OutlineOf returns the outline by which the readings of a series are rolled up.
+func (e *Expiry) OutlineOf(series string) Outline {
+	if e.Outline == nil {
+		return Outline{}
+	}
+	return e.Outline(series)
 }
 
 // Of returns the Keep of a series.

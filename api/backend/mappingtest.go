@@ -92,7 +92,6 @@ func (b *Backend) testQuarantined(ctx context.Context, q *mappingTestQuery) v1.M
 		}
 	}
 	withoutSamples := mapping.New(nil)
-	withoutSamples.Level = b.Mapper.Level
 	withoutSamples.DeviceTags = b.Mapper.DeviceTags
 	result := q.run(withoutSamples, messages)
 	if err != nil {

@@ -125,7 +125,7 @@ func (b *Backend) Status(ctx context.Context) (v1.Status, error) {
 		}
 		known.Nodes = append(known.Nodes, health.Node{
 			ID: n.ID, Zone: n.Zone, State: stateOf(seen, n.ID), Starting: n.Starting, Damaged: len(n.Damages) > 0,
-			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Alarms: r.Alarms, Open: r.Open, Expiring: r.Expiring,
+			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Open: r.Open, Expiring: r.Expiring,
 			AlarmDetails: r.AlarmDetails, CertificateNames: r.CertificateNames,
 		})
 	}

@@ -29,7 +29,6 @@ type document struct {
 	auto  bool // dry only until another document is in force
 	rules []*rule
 
-	hasOwnTopics     bool // the field own_topics is present
 	withoutOwnTopics bool // and false
 }
 
@@ -130,7 +129,6 @@ func parse(name, text string) (d document, err error) {
 				p.wrong(n, "own_topics must be true or false")
 				return
 			}
-			d.hasOwnTopics = true
 			d.withoutOwnTopics = !b.Value
 		},
 		"rules": func(n ast.Node) {

@@ -123,7 +123,8 @@ func FuzzFromMosquitto(f *testing.F) {
 	f.Fuzz(func(t *testing.T, acl string) {
 		translated, _ := FromMosquitto([]byte(acl), MosquittoOptions{})
 		for _, text := range translated.Documents {
-			if _, dry := Describe(text); dry || Level(text) == 0 {
+			d, _ := parse("", text)
+			if d.dry || !d.withoutOwnTopics {
 				t.Errorf("%q changes the header of its document:\n%s", acl, text)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // Stores reports whether a mapping may store the readings of any device from the client's messages on a topic.
@@ -19,15 +18,6 @@ func (r *Rights) WritesUnlessDenied(device string) bool {
 }
 
 func (r *rule) stores() bool { return r.actions&bits(auth.Store) != 0 }
-
-// Level returns the feature level that nodes need to read the action store or the field own_topics, or 0 if a document has neither.
-func Level(text string) uint32 {
-	d, _ := parse("", text) // Check reports the mistakes
-	if d.hasOwnTopics || slices.ContainsFunc(d.rules, (*rule).stores) {
-		return feature.Version12
-	}
-	return 0
-}
 
 // builtIn returns the built-in rules beside some documents.
 func builtIn(documents []document, strict bool) []*rule {

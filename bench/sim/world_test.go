@@ -337,7 +337,7 @@ func (s files) Digest(id telemetry.ShardID, from, to uint64) ([16]byte, bool) {
 
 func (files) Lost(telemetry.ShardID) string { return "" }
 
-func (files) AcceptLoss(telemetry.ShardID) error { return device.ErrNotFound }
+func (files) AcceptLoss(telemetry.ShardID) error { return errors.New("nothing is lost") }
 
 // say notes an event, for whoever reads about a failure.
 func (w *world) say(format string, args ...any) {

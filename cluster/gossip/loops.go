@@ -216,8 +216,6 @@ func (g *Gossip) count() {
 		n[m.State]++
 	}
 	for _, s := range []State{Alive, Suspect, Dead} {
-		for _, members := range g.metrics.members {
-			members.WithLabelValues(s.String()).Set(n[s])
-		}
+		g.metrics.members.WithLabelValues(s.String()).Set(n[s])
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 type metrics struct {
-	members [2]*prometheus.GaugeVec // the second has a released name that breaks Prometheus's rules
+	members *prometheus.GaugeVec
 	pings   *prometheus.CounterVec
 	joins   *prometheus.CounterVec
 	paused  prometheus.Counter
@@ -17,16 +17,10 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	m := &metrics{
-		members: [2]*prometheus.GaugeVec{
-			f.NewGaugeVec(prometheus.GaugeOpts{
-				Name: "sluice_gossip_members",
-				Help: "Members by state, excluding this node.",
-			}, []string{"state"}),
-			f.NewGaugeVec(prometheus.GaugeOpts{
-				Name: "sluice_gossip_members_count",
-				Help: "Deprecated, use sluice_gossip_members.",
-			}, []string{"state"}),
-		},
+		members: f.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "sluice_gossip_members",
+			Help: "Members by state, excluding this node.",
+		}, []string{"state"}),
 		pings: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "sluice_gossip_pings_total",
 			Help: "Direct pings to unresponsive members, by result: answered, lost.",

@@ -18,7 +18,6 @@ import (
 type Others interface {
 	Readings(context.Context, telemetry.ShardID, store.Query) ([]store.Point, error)
 	Buckets(context.Context, telemetry.ShardID, store.Aggregate) ([]store.Bucket, error)
-	ReadingsOfMany(ctx context.Context, shard telemetry.ShardID, queries []store.Query) ([][]store.Point, error)
 	Scan(ctx context.Context, shard telemetry.ShardID, request []byte) (*stream.Reader, error)
 	// Flushed tells how far a shard is flushed, according to its log.
 	Flushed(context.Context, telemetry.ShardID) (telemetry.Watermarks, error)

@@ -29,8 +29,6 @@ type LocalStore interface {
 	// Aggregate is Read for buckets, of what is stored and of fresh readings in ascending order. A reading
 	// in both counts once.
 	Aggregate(ctx context.Context, shard telemetry.ShardID, upTo uint64, q store.Aggregate, fresh []store.Point) (buckets []store.Bucket, covered uint64, err error)
-	// ReadMany is Read for many series at once.
-	ReadMany(ctx context.Context, shard telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error)
 	PlanScan(ctx context.Context, shard telemetry.ShardID, upTo uint64, r *scan.Request, deleted scan.Deletions) (scan.Stored, error)
 	Alerts(context.Context, telemetry.ShardID, uint64, alertquery.Query, alertquery.Attribute) ([]telemetry.Anomaly, error)
 }
@@ -43,8 +41,6 @@ type SharedStore interface {
 	// Aggregate answers with buckets of the readings in one snapshot and of those that it lacks, which
 	// the question gets from lacks, given up to which index the snapshot holds each lane.
 	Aggregate(ctx context.Context, shard telemetry.ShardID, q store.Aggregate, lacks func(telemetry.Watermarks) (store.Fresh, error)) ([]store.Bucket, error)
-	// ReadMany is Read for many series at once.
-	ReadMany(ctx context.Context, shard telemetry.ShardID, queries []store.Query) ([][]store.Point, telemetry.Watermarks, error)
 	ScanPage(telemetry.ShardID, *scan.Request, scan.Deletions, *store.Required, func(telemetry.Watermarks) error) scan.Page
 	// AggregateMany aggregates many devices in one statement.
 	AggregateMany(context.Context, telemetry.ShardID, *store.AggregateMany, *store.Required,

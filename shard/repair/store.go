@@ -108,12 +108,6 @@ func (s *Store) Read(ctx context.Context, id telemetry.ShardID, upTo uint64, q s
 	return points, covered, s.damaged(ctx, err)
 }
 
-// ReadMany is Read for several series.
-func (s *Store) ReadMany(ctx context.Context, id telemetry.ShardID, upTo uint64, queries []store.Query) ([][]store.Point, error) {
-	points, err := s.Store.ReadMany(ctx, id, upTo, queries)
-	return points, s.damaged(ctx, err)
-}
-
 // Alerts is Read for closed alerts.
 func (s *Store) Alerts(ctx context.Context, id telemetry.ShardID, upTo uint64, q alertquery.Query, current alertquery.Attribute) ([]telemetry.Anomaly, error) {
 	list, err := s.Store.Alerts(ctx, id, upTo, q, current)

@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
@@ -26,11 +25,7 @@ func (r *Router) WithLayout(ctx context.Context, read func(history.Layout) error
 
 // AskAlerts implements history.Cluster.
 func (r *Router) AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func([]byte) error) error {
-	err := r.EachFrame(ctx, shard, rpc.StreamAlerts, request, use)
-	if errors.Is(err, rpc.ErrVersion) {
-		return fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
-	}
-	return err
+	return r.EachFrame(ctx, shard, rpc.StreamAlerts, request, use)
 }
 
 // AcknowledgeAll implements history.Cluster.

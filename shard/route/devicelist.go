@@ -91,36 +91,5 @@ func (r *Router) devicesByID(ctx context.Context, q machine.DeviceQuery) ([]mach
 
 func (r *Router) sortedDevices(ctx context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
 	found, _, err := r.askDevices(ctx, q)
-	if len(found) > 0 && found[0].Position == "" { // a shard of an earlier release has ignored the order
-		return r.sortLocally(ctx, q)
-	}
 	return found[:within(q.Limit, len(found))], err
-}
-
-// sortLocally reads all selected devices, and keeps the first ones.
-func (r *Router) sortLocally(ctx context.Context, q machine.DeviceQuery) (first []machine.Device, _ error) {
-	order, err := machine.ParseDeviceOrder(q.Sort)
-	if err != nil {
-		return nil, err
-	}
-	page := q
-	page.Sort = ""
-	page.Limit = 10_000
-	for {
-		found, err := r.devicesByID(ctx, page)
-		if err != nil {
-			return nil, err
-		}
-		for _, d := range found {
-			page.After = d.ID
-			if d.Position = order.Position(&d); d.Position > q.AfterPosition {
-				first = append(first, d)
-			}
-		}
-		slices.SortFunc(first, func(a, b machine.Device) int { return compareDevices(&a, &b) })
-		first = first[:within(q.Limit, len(first))]
-		if len(found) < page.Limit {
-			return first, nil
-		}
-	}
 }

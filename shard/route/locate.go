@@ -130,7 +130,7 @@ func (r *Router) verifiedLeaders(ctx context.Context, peers []string, round *loc
 	return leaders
 }
 
-// askLocate returns nothing for a node that fails or runs an earlier release. Its shards are then read one by one.
+// askLocate returns nothing for a node that fails. Its shards are then read one by one.
 func (r *Router) askLocate(ctx context.Context, peer string, request []byte) []rpc.Location {
 	body, err := r.askNode(ctx, peer, request)
 	if err != nil {

@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -31,11 +30,7 @@ func (r *Router) WithShards(ctx context.Context, query func(shards uint32) error
 
 // EvaluateOnShard passes the frames of a shard's part of a PromQL query to use.
 func (r *Router) EvaluateOnShard(ctx context.Context, id telemetry.ShardID, request []byte, use func(frame []byte) error) error {
-	err := r.EachFrame(ctx, id, rpc.StreamPromQL, request, use)
-	if errors.Is(err, rpc.ErrVersion) {
-		return pushdown.ErrUnsupported
-	}
-	return err
+	return r.EachFrame(ctx, id, rpc.StreamPromQL, request, use)
 }
 
 // ListSeries returns a page of a shard's matching series, label names or label values.
@@ -63,24 +58,4 @@ func promQLHeader(ctx context.Context, method byte) []byte {
 		left = max(time.Until(deadline), 0)
 	}
 	return wire.AppendUint([]byte{method}, uint64(left.Milliseconds()+1))
-}
-
-// ReadingsOfMany is Readings for queries that differ only in device and sensor.
-func (e Earlier) ReadingsOfMany(ctx context.Context, id telemetry.ShardID, queries []store.Query) ([][]store.Point, error) {
-	request := wire.AppendUint([]byte{rpc.Many}, uint64(len(queries)))
-	for i := range queries {
-		request = wire.AppendString(request, rpc.EncodeQuery(&queries[i]))
-	}
-	b, err := e.ask(Exempt(ctx), id, 0, request)
-	if err != nil {
-		return nil, err
-	}
-	in, out := wire.NewReader(b), make([][]store.Point, len(queries))
-	for i, q := range queries {
-		out[i] = rpc.DecodePoints(in)
-		for j := range out[i] {
-			out[i][j].Sensor = q.Sensor
-		}
-	}
-	return out, in.Err()
 }

@@ -164,9 +164,6 @@ func (e Earlier) Buckets(ctx context.Context, id telemetry.ShardID, q store.Aggr
 // Flushed implements query.Others.
 func (e Earlier) Flushed(ctx context.Context, id telemetry.ShardID) (telemetry.Watermarks, error) {
 	b, err := e.ask(Exempt(ctx), id, 0, []byte{rpc.Flushed})
-	if errors.Is(err, rpc.ErrVersion) {
-		err = errors.ErrUnsupported
-	}
 	if err != nil {
 		return telemetry.Watermarks{}, err
 	}

@@ -32,8 +32,7 @@ var (
 	errLeaderMoved = fmt.Errorf("the leader changed during the query: %w", store.ErrUnavailable)
 )
 
-// OpenStream starts a query on the leader of a shard. The caller must close the reader. A leader of an earlier release
-// causes rpc.ErrVersion.
+// OpenStream starts a query on the leader of a shard. The caller must close the reader.
 func (r *Router) OpenStream(ctx context.Context, id telemetry.ShardID, kind rpc.StreamKind, request []byte) (*stream.Reader, error) {
 	remote := &streamRemote{router: r, shard: id, turn: r.fence.turn.Load(), exempt: exempt(ctx)}
 	request = append([]byte{rpc.OpenStream, byte(kind)}, request...)

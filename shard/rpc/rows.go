@@ -146,7 +146,7 @@ func AppendBuckets(b []byte, buckets []store.Bucket) []byte {
 		}
 		b = wire.AppendInt(b, k.LastTime)
 	}
-	for i := range buckets { // earlier releases neither send nor read this part
+	for i := range buckets {
 		k := &buckets[i]
 		if b = wire.AppendBool(b, k.NoFirst); !k.NoFirst {
 			b = wire.AppendInt(wire.AppendFloat(b, k.First), k.FirstTime-k.Start)
@@ -166,10 +166,9 @@ func DecodeBuckets(r *wire.Reader) []store.Bucket {
 			Min: r.Float(), Max: r.Float(), Sum: r.Float(), Last: r.Float(), LastTime: r.Int(),
 		})
 	}
-	earlierRelease := r.Len() == 0
 	for i := range out {
 		k := &out[i]
-		if k.NoFirst = earlierRelease || r.Bool(); !k.NoFirst {
+		if k.NoFirst = r.Bool(); !k.NoFirst {
 			k.First, k.FirstTime = r.Float(), k.Start+r.Int()
 		}
 	}

@@ -21,14 +21,14 @@ func ShardOfGroup(group uint32) telemetry.ShardID { return telemetry.ShardID(gro
 // The methods, by the first byte of a request. A letter never gets another meaning: what earlier nodes would
 // misread gets a new one, and they respond that they do not know it.
 const (
-	Query     = 'c' // a component of the shard; its kind and its request follow
-	Peek      = 'p' // the same without a proof that the replica leads
-	QueryAll  = 'C' // a component of all shards that the node leads
-	Readings  = 'r'
-	Buckets   = 'b'
-	Series    = 'L' // series that match PromQL label matchers, or their labels
-	Samples   = 'S' // samples of several series
-	Many      = 'M' // readings of several series
+	Query    = 'c' // a component of the shard; its kind and its request follow
+	Peek     = 'p' // the same without a proof that the replica leads
+	QueryAll = 'C' // a component of all shards that the node leads
+	Readings = 'r'
+	Buckets  = 'b'
+	Series   = 'L' // series that match PromQL label matchers, or their labels
+	Samples  = 'S' // samples of several series
+	// 'M' is reserved: version 1.3 responds to it.
 	Reached   = 'w' // does the log reach the index of a write
 	Applied   = 'i' // an index that is applied
 	Accept    = 'x' // that rows are lost

@@ -65,9 +65,7 @@ func (o *roller) add(device string, r namedRow) error {
 	if r.Time < o.cutoff && !rolled {
 		o.expired++
 		o.lostRows = true
-		if !marked || o.expiry.Outline != nil {
-			o.dropped = append(o.dropped, r)
-		}
+		o.dropped = append(o.dropped, r)
 		return nil
 	}
 	o.hasReadings = o.hasReadings || !rolled
@@ -114,15 +112,11 @@ func (o *roller) put(r namedRow, suffix string, value float64, score float32) {
 }
 
 func (o *roller) rollHour(rows []namedRow) {
-	if o.expiry.Outline == nil {
-		o.summarize(rows, len(rows) <= rollupRowsMax)
-		return
-	}
 	o.points = o.points[:0]
 	for i := range rows {
 		o.points = append(o.points, store.Point{Time: rows[i].Time, Sensor: rows[i].name, Value: rows[i].Value})
 	}
-	outline := o.expiry.Outline(o.sensor)
+	outline := o.expiry.OutlineOf(o.sensor)
 	for _, piece := range outline.Divide(o.points) {
 		own, r := rows[piece.First:piece.End], piece.RollUp(o.points)
 		spanScore, meanScore := timingScores(r)

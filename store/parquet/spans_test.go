@@ -74,10 +74,6 @@ func queriesOfDay(ctx context.Context, s *Store, day int64) map[string]func() er
 			points, _, err := s.Read(ctx, 1, EverythingHere, store.Query{Device: q.Device, To: q.To, Desc: true, Limit: 10})
 			return expect(len(points), err)
 		},
-		"many": func() error {
-			points, err := s.ReadMany(ctx, 1, EverythingHere, []store.Query{q})
-			return expect(len(slices.Concat(points...)), err)
-		},
 		"buckets": func() error {
 			buckets, _, err := s.Aggregate(ctx, 1, EverythingHere, store.Aggregate{Device: q.Device, From: q.From, To: q.To, StepMicros: 1e6, Limit: 100}, nil)
 			return expect(len(buckets), err)

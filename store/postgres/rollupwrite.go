@@ -30,7 +30,7 @@ func rollUp(ctx context.Context, c *conn, e *store.Expiry, set rowSet, span gap)
 		return rows.statement("delete from %s returning device_id, sensor, time, received, "+columns, span)
 	}
 	good, args := deletion("telemetry", "sensor as key, value", set.table == "telemetry")
-	marked, _ := deletion("telemetry_marked", markedKey+", "+markedValue, e.Outline != nil)
+	marked, _ := deletion("telemetry_marked", markedKey+", "+markedValue, true)
 	sql := "with good as (" + good + "), marked as (" + marked + ") table good union all table marked order by device_id, sensor, time, received, value"
 	h := hourRoller{expiry: e}
 	var device, sensor string
@@ -72,17 +72,10 @@ func (h *hourRoller) endHour() {
 	if len(h.points) == 0 {
 		return
 	}
-	pieces := []store.Piece{{Key: h.sensor, End: len(h.points)}}
-	if h.expiry.Outline != nil {
-		outline := h.expiry.Outline(h.sensor)
-		pieces = outline.Divide(h.points)
-	}
-	for _, piece := range pieces {
+	outline := h.expiry.OutlineOf(h.sensor)
+	for _, piece := range outline.Divide(h.points) {
 		r := piece.RollUp(h.points)
 		r.Device = h.device
-		if h.expiry.Outline == nil { // the times would ignore the marked readings
-			r.Timing.Count = 0
-		}
 		h.made = append(h.made, r)
 	}
 	h.points = h.points[:0]

@@ -57,12 +57,7 @@ func (db *DB) ApplyRules(ctx context.Context, e *store.Expiry) (rows uint64, err
 		err = db.eachExpired(ctx, e, "telemetry", from, roll)
 	}
 	if err == nil {
-		err = db.eachExpired(ctx, e, "telemetry_marked", timeMin, func(ctx context.Context, c *conn, cluster string, set rowSet, span *gap) error {
-			if e.Outline != nil {
-				return roll(ctx, c, cluster, set, span)
-			}
-			return set.delete(ctx, c, cluster, span)
-		})
+		err = db.eachExpired(ctx, e, "telemetry_marked", timeMin, roll)
 	}
 	if err != nil {
 		return rows, fmt.Errorf("apply retention rules to the database: %w", explain(err))

@@ -168,10 +168,8 @@ func TestTimescaleHoldsAHypertable(t *testing.T) {
 	}
 	t.Run("refused rows", func(t *testing.T) { timescaleRefusesARow(t, url, db) })
 	t.Run("many series", func(t *testing.T) {
-		compareReadMany(t, db)
 		compareScan(t, db, 3)
 		ask[string](t, url, "select compress_chunk(c)::text from show_chunks('telemetry') c")
-		compareReadMany(t, db)
 		compareScan(t, db, 3)
 	})
 }

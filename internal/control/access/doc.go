@@ -5,6 +5,6 @@
 // only if all nodes name the same role, and never to admin, because that is the default of a node without the key.
 //
 // A starting node may not have the document yet, so a [Keeper] also uses a copy in the data directory, and asks the peers that it
-// can reach. Below feature level 20 there is no document: a new node then keeps the widest role that its peers grant.
+// can reach. While there is no document, a new node keeps the widest role that its peers grant.
 // A node that was cut off from all peers while the limit changed uses the previous one until it reconnects.
 package access

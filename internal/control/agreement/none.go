@@ -39,10 +39,6 @@ func (s none) Aggregate(context.Context, telemetry.ShardID, store.Aggregate, fun
 	return nil, s.err()
 }
 
-func (s none) ReadMany(context.Context, telemetry.ShardID, []store.Query) ([][]store.Point, telemetry.Watermarks, error) {
-	return nil, telemetry.Watermarks{}, s.err()
-}
-
 func (s none) AggregateMany(context.Context, telemetry.ShardID, *store.AggregateMany, *store.Required,
 	func(telemetry.Watermarks) ([]store.Fresh, error),
 ) ([]store.DeviceBuckets, error) {

@@ -9,7 +9,7 @@
 //   - Evidence is relative to a majority of the nodes, so a uniformly slow cluster has no verdict.
 //   - While any node is unfit, more than half of all nodes are running, available and fit.
 //   - A verdict affects only leadership, the load balancer's check and client connections. Raft's safety does not depend on it.
-//   - A node that sends no reports, because it is starting or runs an earlier release, is never suspected.
+//   - A node that sends no reports, because it is starting, is never suspected.
 //
 // DESIGN.md gives the reasons, and FORMAT.md the bytes.
 package fitness

@@ -33,7 +33,7 @@ type State uint8
 // The states. Their numbers are transmitted.
 const (
 	Up     State = iota
-	Exempt       // the peer responds, but is starting or runs an earlier release
+	Exempt       // the peer responds, but is starting
 	Down
 )
 

@@ -3,8 +3,7 @@
 //
 // The rules are pure functions of a View. Guard.Do judges by the latest state of the meta group and commits
 // by compare-and-set (meta.Guarded), so that of two operators the second is judged by what the first has
-// decided, whichever nodes they ask. Below feature.Operations the rules are the same, but only Begin and End
-// are a compare-and-set.
+// decided, whichever nodes they ask.
 //
 // A change that takes long is either visible in the state, as moves and nodes that leave are, or announced
 // with Begin, as a document of the meta group.

@@ -15,11 +15,11 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
-func TestAlarmsOfMixedReleasesHaveUniqueCodesAndSubjects(t *testing.T) {
+func TestAlarmsOfSeveralNodesHaveUniqueCodesAndSubjects(t *testing.T) {
 	sink := alarm.New(alarm.ConnectorFailing, "sink/timeclock", "sink timeclock is failing")
 	found := Examine(&Cluster{State: &meta.State{}, Nodes: []Node{
-		{ID: "old", Zone: "a", State: gossip.Alive, Alarms: []string{sink.Text, "first", "second"}},
-		{ID: "new", Zone: "b", State: gossip.Alive, Alarms: []string{sink.Text}, AlarmDetails: []alarm.Alarm{sink}},
+		{ID: "n0", Zone: "a", State: gossip.Alive, AlarmDetails: []alarm.Alarm{sink}},
+		{ID: "n1", Zone: "b", State: gossip.Alive, AlarmDetails: []alarm.Alarm{sink}},
 		{ID: "n2", Zone: "c", State: gossip.Dead},
 		{ID: "n3", Zone: "c", State: gossip.Dead},
 	}})
@@ -27,9 +27,9 @@ func TestAlarmsOfMixedReleasesHaveUniqueCodesAndSubjects(t *testing.T) {
 	for _, a := range found.AlarmDetails {
 		got = append(got, string(a.Code)+" "+a.Subject)
 	}
-	want := []string{"zone_lost zone/c", "node_down node/n2", "node_down node/n3", "other node/old", "connector_failing sink/timeclock"}
-	if !slices.Equal(got, want) || len(found.Alarms) != 6 {
-		t.Errorf("got %q with the texts %q, want %q with 6 texts", got, found.Alarms, want)
+	want := []string{"zone_lost zone/c", "node_down node/n2", "node_down node/n3", "connector_failing sink/timeclock"}
+	if !slices.Equal(got, want) || len(found.Alarms) != 4 {
+		t.Errorf("got %q with the texts %q, want %q with 4 texts", got, found.Alarms, want)
 	}
 }
 

@@ -31,11 +31,10 @@ type Node struct {
 	Backlog  *fill.State          // of its log
 	PassesOn bool                 // what its clients send goes to other nodes while its log should take nothing
 	Settings map[string]string    // that all nodes should have
-	Alarms   []string             // see Alarms
 	Open     []string             // notices with their remedies, such as unrestricted access
 	Expiring credentials.Expiring // devices of the shards that it leads
 
-	AlarmDetails []alarm.Alarm // Alarms with their codes; nil from a node of an earlier release
+	AlarmDetails []alarm.Alarm // see Alarms
 
 	CertificateNames []string // hosts of its MQTT certificate; nil if unknown
 }

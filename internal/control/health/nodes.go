@@ -77,23 +77,11 @@ func settings(c *Cluster, f *Findings) {
 
 // reported is what the nodes say of themselves.
 func reported(c *Cluster, f *Findings) {
-	known := map[string]bool{} // a node of an earlier release may repeat a text for which another node has a code
-	for i := range c.Nodes {
-		for _, a := range c.Nodes[i].AlarmDetails {
-			known[a.Text] = true
-		}
-	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		for _, a := range n.AlarmDetails {
 			if !f.repeatsVerdict(a) {
 				f.add(a)
-			}
-		}
-		for _, text := range n.Alarms {
-			if !known[text] {
-				known[text] = true
-				f.add(alarm.New(alarm.Other, alarm.Node(n.ID), text))
 			}
 		}
 		if n.Backlog == nil || n.Backlog.Level == fill.OK {

@@ -8,6 +8,4 @@
 //
 // The keys of one way to log in form a [Section], which changes when all running members agree and are a majority. Its first value needs all members. A node keeps
 // a copy of the sections in its data directory.
-//
-// Below feature level 21, each node follows its own file.
 package limits

@@ -9,14 +9,3 @@ func Begin(v *prometheus.CounterVec, values ...string) {
 		v.WithLabelValues(value)
 	}
 }
-
-// Gauges show one value under several names: a released name that breaks Prometheus's
-// rules stays beside the right one.
-type Gauges []prometheus.Gauge
-
-// Set sets them all.
-func (g Gauges) Set(v float64) {
-	for _, one := range g {
-		one.Set(v)
-	}
-}

@@ -1,6 +1,6 @@
 // Package restraint has the rate limits and blocks that operators set while the cluster runs.
 //
-// Both are settings of the meta group, stored as the JSON form of [Limit] and [Block] from feature level 22. An [Enforcer]
+// Both are settings of the meta group, stored as the JSON form of [Limit] and [Block]. An [Enforcer]
 // applies them on one node. Its accounts are local and end with the process, so a limit holds for each node by itself.
 //
 // # Limits

@@ -17,7 +17,7 @@ type Retirements interface {
 }
 
 func (e *evaluator) findRetired(ctx context.Context, ids []string) (err error) {
-	if devices := e.shard.Retirements; devices != nil && e.holds && e.Version11 {
+	if devices := e.shard.Retirements; devices != nil && e.holds {
 		e.retired, err = devices.Retired(ctx, ids)
 	}
 	return err
@@ -61,7 +61,7 @@ func (s *series) followRhythm(end int64) {
 // assumeHold reports the first assumption about the held values of a series without a declared type.
 func (s *series) assumeHold(at int64, event, meaning string) {
 	e := s.e
-	if s.rhythm.told || s.declared.Type != "" || !e.Version11 || len(e.outcome.Assumptions) > assumptionsMax {
+	if s.rhythm.told || s.declared.Type != "" || len(e.outcome.Assumptions) > assumptionsMax {
 		return
 	}
 	s.rhythm.told = true

@@ -102,7 +102,7 @@ func (b *batch) scan(ctx context.Context, positions []int) error {
 		return nil
 	}
 	r := &scan.Request{Devices: pick(b.ids, positions), Sensors: b.selected, From: b.scanStart(), To: b.To, Rollups: true}
-	r.Pieces = b.Version11 && !b.summable()
+	r.Pieces = !b.summable()
 	if b.holds {
 		r.Include = telemetry.QualityMarked
 	}

@@ -119,7 +119,7 @@ func (b *batch) listSeries(ctx context.Context) error {
 func (b *batch) lookUp(ctx context.Context, l scan.Lookup, keep func(*edge, []scan.Reading)) error {
 	l.Series = b.edges.refs
 	l.Rollups = true
-	l.Pieces = b.Version11
+	l.Pieces = true
 	l.Outage = b.outage
 	onlyNumbers := l.Include == 0
 	if onlyNumbers {
@@ -267,7 +267,6 @@ func (b *batch) readNeighbors(ctx context.Context, after bool) error {
 	for start, indexes := range byStart {
 		_, end := b.around(start)
 		q := Query{Funcs: funcs, Sensors: b.Sensors, Declared: b.Declared, Step: b.Step, Calendar: b.Calendar, From: start, To: min(end, b.From)}
-		q.Version11 = b.Version11
 		if after {
 			q.From, q.To = max(start, b.To), end
 		}

@@ -45,7 +45,7 @@ func (e *evaluator) selectDevices(ctx context.Context, s Selection, limit int) (
 // reportMoves names the devices whose readings a total assigns by attributes that they did not have at the time.
 func (e *evaluator) reportMoves(ctx context.Context) error {
 	past := e.shard.Past
-	if past == nil || !e.Version11 {
+	if past == nil {
 		return nil
 	}
 	var by []string

@@ -22,8 +22,6 @@ type Query struct {
 	MaxHold  int64 // 0 holds a reading until the next one
 	// Declared is in the order of precedence.
 	Declared []sensor.Declaration `json:",omitempty"`
-	// Version11 lets names select their tagged series, and uses the pieces of rollups. It needs feature.Version11.
-	Version11 bool `json:",omitempty"`
 
 	Grouped    bool
 	By         []string // attribute names or ByGroup; empty if all devices form one group

@@ -33,7 +33,7 @@ func (s *series) addRollup(in *scan.Summary) {
 func (s *series) checkRollup(in *scan.Summary, first int64) {
 	e := s.e
 	switch _, end := e.around(first); {
-	case e.holds && !e.Version11 || e.percentiles || in.NoFirst && in.Count > 1 && e.needs(kindFirst):
+	case e.percentiles || in.NoFirst && in.Count > 1 && e.needs(kindFirst):
 		e.fail(errExpired(s.sensor))
 	case first < e.From || in.LastTime >= min(end, e.To),
 		e.Step%hour != 0: // even if the rollup fits: delete-readings detects rollups by this refusal

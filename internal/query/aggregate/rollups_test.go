@@ -65,7 +65,7 @@ func TestRollupsGiveTheTotalsOfTheirReadings(t *testing.T) {
 			}
 		}
 		q := hours(c.agg, 3, 45, 3)
-		q.Declared, q.Version11 = []sensor.Declaration{declared}, true
+		q.Declared = []sensor.Declaration{declared}
 		want := must(alone(d).query(q))
 		got, err := alone(d.expired(sensor.Outlines(texts)("v"))).query(q)
 		if err != nil || figures(got.Rows) != figures(want.Rows) || len(got.Warnings) > 0 {
@@ -82,7 +82,6 @@ func TestRollupsRefuseTotalsThatTheyLack(t *testing.T) {
 	short, threshold := hours("integral", 0, 1, 1), hours("duration:>3", 0, 1, 1)
 	short.MaxHold = second
 	for _, q := range []Query{short, threshold} {
-		q.Version11 = true
 		if page, err := alone(d.expired(store.Outline{})).query(q); !IsRefusal(err) {
 			t.Errorf("%s is %s, want a refusal: %v", q.Funcs[0].Name, figures(page.Rows), err)
 		}
@@ -91,7 +90,6 @@ func TestRollupsRefuseTotalsThatTheyLack(t *testing.T) {
 
 func TestAnOutageOfARegularSensorIsNamed(t *testing.T) {
 	q := hours("integral", 0, 12, 12)
-	q.Version11 = true
 	for values, want := range map[string]int{"3 3 3 3 3 - - - - - 3 3": 1, "3 - 4 - - - - - - - 3": 0, "3 3 3 3 0 - - - - - 3 3": 0} {
 		if got := must(alone(hourly(values)).query(q)).Assumptions; len(got) != want || want > 0 && !strings.Contains(got[0], "interval") {
 			t.Errorf("%s: assumptions are %q, want %d", values, got, want)

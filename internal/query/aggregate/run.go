@@ -19,8 +19,7 @@ import (
 type Cluster interface {
 	// WithShards calls query with the number of shards, and fails if devices moved meanwhile.
 	WithShards(ctx context.Context, query func(shards uint32) error) error
-	// StreamBuckets passes on the frames of Shard.Serve, each valid until use returns. A leader of an earlier release
-	// causes errors.ErrUnsupported.
+	// StreamBuckets passes on the frames of Shard.Serve, each valid until use returns.
 	StreamBuckets(ctx context.Context, shard telemetry.ShardID, request []byte, use func(frame []byte) error) error
 }
 
@@ -107,7 +106,7 @@ func (c *coordinator) eachPart(ctx context.Context, do func(context.Context, *pa
 
 // ask sends the request of a part. use receives the frames of one kind.
 func (c *coordinator) ask(ctx context.Context, p *part, kind byte, use func([]byte) error) error {
-	body, err := json.Marshal(&p.request)
+	body, err := json.Marshal(wireRequest{request: &p.request, Version11: true})
 	if err != nil {
 		return fmt.Errorf("encode bucket request: %w", err)
 	}

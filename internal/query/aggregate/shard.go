@@ -50,6 +50,13 @@ type request struct {
 	Share int
 }
 
+// wireRequest is a request as it is sent.
+type wireRequest struct {
+	*request
+	// Version11 is always set. Without it, nodes of version 1.3 ignore tagged series and the pieces of rollups.
+	Version11 bool
+}
+
 // Serve answers a request of Run with frames. The caller can release the allowance before it sends them.
 func (s *Shard) Serve(ctx context.Context, body []byte, allowance *querymem.Allowance) (frames [][]byte, err error) {
 	var r request

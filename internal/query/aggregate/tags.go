@@ -14,14 +14,7 @@ import (
 // tagPrefix in Query.By selects a tag even if the device has an attribute of that name.
 const tagPrefix = "tags."
 
-// selection returns the sensors of the query.
-func (q *Query) selection() scan.Sensors {
-	selected := scan.WithTags(q.Sensors)
-	if !q.Version11 {
-		selected.Prefixes = nil
-	}
-	return selected
-}
+func (q *Query) selection() scan.Sensors { return scan.WithTags(q.Sensors) }
 
 // findTagged returns the devices of a batch that have selected series with tags, which stores cannot aggregate by name.
 // Without any, it narrows the selection to the names, for which a database has an index.
@@ -52,7 +45,7 @@ func (q *Query) groupSensor(name string) string {
 
 // withTags fills the values that a device lacks in the key of a group with the tags of a series.
 func (e *evaluator) withTags(group, name string) string {
-	if !e.Version11 || !strings.Contains(name, "{") {
+	if !strings.Contains(name, "{") {
 		return group
 	}
 	_, labels := tagged.Parse(name)
@@ -73,7 +66,7 @@ func (e *evaluator) withTags(group, name string) string {
 
 // mayTakeTags reports whether withTags can change the key of a group.
 func (e *evaluator) mayTakeTags(group string) bool {
-	return e.Version11 && slices.Contains(GroupValues(group), "")
+	return slices.Contains(GroupValues(group), "")
 }
 
 // hasReadings reports whether a series has readings in the range, or a starting value for it.

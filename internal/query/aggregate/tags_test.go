@@ -29,7 +29,6 @@ func TestSeriesWithoutTagsStandsAloneInItsGroup(t *testing.T) {
 			}
 		}
 		q := hours(c.agg, 0, 24, 0)
-		q.Version11 = true
 		q.Grouped = true
 		q.Sensors = strings.Fields(c.sensors)
 		q.By = strings.Fields(c.by)

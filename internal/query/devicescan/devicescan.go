@@ -1,5 +1,4 @@
-// Package devicescan emulates a scan with queries for each device. It serves during an upgrade, while some shards run a
-// release that cannot scan.
+// Package devicescan emulates a scan with queries for each device. Tests compare the scans of the stores with it.
 package devicescan
 
 import (

@@ -19,7 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Cluster reaches the leaders of shards. A leader of an earlier release causes errors.ErrUnsupported.
+// Cluster reaches the leaders of shards.
 type Cluster interface {
 	// WithShards calls query with the number of shards, and fails if that number may have changed before query returned.
 	WithShards(ctx context.Context, query func(shards uint32) error) error

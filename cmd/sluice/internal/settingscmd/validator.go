@@ -49,10 +49,9 @@ func newValidator(policies []string) api.Settings {
 		People:     new(people.Directory),
 		Connectors: connector.NewManager(logger, prometheus.NewRegistry()).Kind,
 	})...)
-	level := func() uint32 { return feature.Latest }
 	return backend.OfflineSettings(group, documents, backend.SettingServices{
 		Receivers:  notify.NewValidator(group, documents, keys),
-		Connectors: &connector.Service{Settings: documents, Level: level},
-		Peers:      &comparing.Service{Deps: comparing.Deps{Control: &detection.Control{Documents: documents}, Level: level}},
+		Connectors: &connector.Service{Settings: documents},
+		Peers:      &comparing.Service{Deps: comparing.Deps{Control: &detection.Control{Documents: documents}}},
 	})
 }

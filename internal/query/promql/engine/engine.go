@@ -25,7 +25,7 @@ type Cluster interface {
 	ListSeries(context.Context, telemetry.ShardID, *pushdown.ListRequest) (*pushdown.ListResponse, error)
 	// ReadSamples returns one page of pushdown.Read.
 	ReadSamples(context.Context, telemetry.ShardID, *pushdown.SampleRequest) ([][]pushdown.Sample, error)
-	// EvaluateOnShard passes the frames of Worker.Evaluate to use, or returns pushdown.ErrUnsupported.
+	// EvaluateOnShard passes the frames of Worker.Evaluate to use, or returns pushdown.ErrUnsupported if the query cannot be split.
 	EvaluateOnShard(ctx context.Context, id telemetry.ShardID, request []byte, use func(frame []byte) error) error
 }
 

@@ -20,8 +20,8 @@ import (
 // seriesPerRequest bounds a SampleRequest.
 const seriesPerRequest = 4096
 
-// querier collects all matching series on the answering node. It serves the series and label routes, and evaluates queries
-// unsplit while a shard runs an earlier release.
+// querier collects all matching series on the answering node. It serves the series and label routes, and evaluates the
+// queries that cannot be split.
 type querier struct {
 	enough int // unless 0, list may stop beyond this number of series
 	*evaluation

@@ -9,10 +9,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/storage/scan"
 )
 
-// ErrUnsupported means that a shard runs an earlier release, and answers only ListRequest and SampleRequest.
+// ErrUnsupported means that shards cannot evaluate a query, so that it needs ListRequest and SampleRequest.
 var ErrUnsupported = errors.New("the shard cannot evaluate PromQL")
 
-// SampleRequest asks for the samples of series of one shard. It is used while a cluster has nodes of an earlier release.
+// SampleRequest asks for the samples of series of one shard. It serves the queries that cannot be split.
 type SampleRequest struct {
 	Window Window
 	Series []Ref

@@ -87,7 +87,7 @@ func DecodeListResponse(b []byte) (*ListResponse, error) {
 			Sensors: readList(in, func() Sensor { return Sensor{Name: in.String(), Known: in.Bool(), Time: in.Int(), Value: in.Float()} }),
 		}
 	})
-	for i := 0; i < len(r.Devices) && in.Len() > 0; i++ { // the previous release sends none
+	for i := range r.Devices {
 		r.Devices[i].FullNames = readList(in, in.String)
 	}
 	return r, decoded("series response", in)
