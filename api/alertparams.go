@@ -33,6 +33,7 @@ func alertParams() []*huma.Param {
 		queryParam("open", "true for open alerts, false for closed ones", flag),
 		queryParam("acknowledged", "true for acknowledged alerts, false for the others", flag),
 		queryParam("from", "omit alerts that closed before this time: RFC 3339, or milliseconds since the epoch", stringSchema()),
+		queryParam("opened_from", "omit alerts that opened before this time", stringSchema()),
 		queryParam("to", "omit alerts that opened at or after this time", stringSchema()),
 	}
 }
@@ -43,6 +44,7 @@ func (p *params) alertQuery() alertquery.Query {
 	q.Device, q.Sensor, q.Rule, q.Group = p.device(), text("sensor"), text("rule"), text("group")
 	q.Open, q.Acknowledged = p.boolean("open"), p.boolean("acknowledged")
 	q.ClosedFrom, q.OpenedTo = p.period()
+	q.OpenedFrom = p.time("opened_from", q.OpenedFrom)
 	q.Source = p.source()
 	q.SeverityMin = p.minimumSeverity()
 	q.Kind = telemetry.AlertKind(strings.ToLower(text("kind")))

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -39,8 +40,8 @@ func (s *Server) alertRuleRoutes(f Fleet) {
 	c := collection{Server: s, path: rulesPath, noun: "rule", kind: "rule", role: auth.Operator, setVerb: "set"}
 	getRoute(c, rules.AlertRule)
 	setRoute(c, "Create or replace an alert rule", "", rules.SetRule)
-	deleteRoute(c, "Delete a rule and close its alerts", f.RemoveHealthRule)
-	testRoute(s, "test-rule", rulesPath+"/test", rules.TestRule)
+	deleteRoute(c, "Delete a rule and close its alerts", f.RemoveRule)
+	s.testRuleRoute(rules)
 	s.unevaluatedRoute(rules)
 }
 
@@ -65,14 +66,43 @@ func (s *Server) unevaluatedRoute(rules Fleet) {
 	})
 }
 
-// definitionDetails is ruleDetails for /api/v1/rules.
-func definitionDetails(r *v1.RuleDefinition) map[string]string {
-	d := ruleDetails(new(r.HealthRuleRequest()))
-	if r.NoData != "" {
-		d["no_data"] = r.NoData
+func (s *Server) testRuleRoute(rules Fleet) {
+	receive(s, auth.Viewer, huma.Operation{
+		OperationID: "test-rule", Method: http.MethodPost, Path: rulesPath + "/test", Summary: "Evaluate a rule on stored readings",
+		Description: "Saves nothing and runs no actions. Devices are selected by their current attributes.", DefaultStatus: http.StatusOK,
+	}, func(ctx context.Context, req *v1.RuleTestRequest) (v1.Backtest, error) {
+		release, err := s.acquireRead(ctx)
+		if err != nil {
+			return v1.Backtest{}, err
+		}
+		defer release()
+		result, err := rules.TestRule(ctx, *req)
+		result.Alerts = notNil(result.Alerts)
+		return result, err
+	})
+}
+
+// ruleDetails are the fields of a rule in the audit log. As for commands and shadows, it omits the content of actions.
+func ruleDetails(r *v1.RuleDefinition) map[string]string {
+	d := map[string]string{"where": r.Condition, "severity": fmt.Sprint(r.Severity), "clear_after": r.ClearAfter}
+	for key, value := range map[string]string{
+		"for": r.For, "within": r.Within, "clear": r.Clear, "devices": r.Devices, "no_data": r.NoData,
+		"on_open": actionDetails(r.OnOpen), "on_clear": actionDetails(r.OnClear),
+	} {
+		if value != "" {
+			d[key] = value
+		}
 	}
 	if r.Schedule != "" {
-		d["schedule"], d["time_zone"] = r.Schedule, r.TimeZone
+		d["schedule"] = r.Schedule
+		d["time_zone"] = r.TimeZone
 	}
 	return d
+}
+
+func actionDetails(a *v1.RuleAction) string {
+	if a == nil {
+		return ""
+	}
+	return a.Summary()
 }

@@ -32,9 +32,6 @@ const (
 )
 
 func (s *Server) alertRoutes() {
-	if s.backend.Alerts == nil {
-		return
-	}
 	const path = "/api/v1/alerts"
 	order := queryParam("order", "time (default) for newest first, or severity for most severe first, which needs open=true", stringSchema())
 	register(s, auth.Viewer, huma.Operation{
@@ -93,20 +90,6 @@ func (s *Server) listAlerts(ctx context.Context, p *params) (v1.AlertList, error
 	}
 	p.alertPaging(&q)
 	return s.alertPage(ctx, p, q)
-}
-
-// listStoredAnomalies answers /api/v1/anomalies, whose period selects by the time of opening.
-func (s *Server) listStoredAnomalies(ctx context.Context, p *params) (v1.AnomalyList, error) {
-	q := alertquery.All(0)
-	q.Device, q.Source, q.Open = p.device(), p.source(), p.boolean("open")
-	q.OpenedFrom, q.OpenedTo = p.period()
-	p.alertPaging(&q)
-	alerts, err := s.alertPage(ctx, p, q)
-	list := v1.AnomalyList{Anomalies: make([]v1.Anomaly, len(alerts.Alerts)), Next: alerts.Next, Warnings: alerts.Warnings}
-	for i := range alerts.Alerts {
-		list.Anomalies[i] = alerts.Alerts[i].Anomaly
-	}
-	return list, err
 }
 
 func (s *Server) getAlert(ctx context.Context, p *params) (v1.Alert, error) {

@@ -176,9 +176,10 @@ func TestEveryRouteAnswersAsTheContractSays(t *testing.T) {
 		{"/api/v1/devices/pump-7/readings?sensor=temperature&from=1769181887000&to=2026-01-23T15:24:48Z", `{"readings":[{"time":"2026-01-23T15:24:47.000000Z","sensor":"temperature","value":1e-7,"score":0.5}]}`},
 		{"/api/v1/devices/pump-7/readings?from=2026-01-23T15:24:48+00:00", `{"readings":[{"time":"2026-01-23T15:24:48.000000Z","sensor":"temperature","value":-0.1,"score":0}]}`},
 		{"/api/v1/devices/pump-8/readings?to=1000", `{"readings":[]}`},
-		{"/api/v1/anomalies?open=false", `{"anomalies":[{"id":"0-3-0","device_id":"pump-8","sensor":"s","opened":"1970-01-01T00:00:01.000000Z","closed":"1970-01-01T00:00:02.000000Z","severity":5,"cause":"level","value":0,"expected":0,"low":0,"high":0,"grade":"normal"}` + "\n" + `]}`},
-		{"/api/v1/anomalies?device=pump-9", `{"anomalies":[]}`},
-		{"/api/v1/anomalies?from=1000&to=1001&open=true", `{"anomalies":[]}`},
+		{"/api/v1/alerts?open=false", `{"alerts":[{"kind":"detector","id":"0-3-0","device_id":"pump-8","sensor":"s","opened":"1970-01-01T00:00:01.000000Z","closed":"1970-01-01T00:00:02.000000Z","severity":5,"cause":"level","value":0,"expected":0,"low":0,"high":0,"grade":"normal"}]}`},
+		{"/api/v1/alerts?device=pump-9", `{"alerts":[]}`},
+		{"/api/v1/alerts?opened_from=1000&to=1001&open=true", `{"alerts":[]}`},
+		{"/api/v1/alerts?opened_from=1001&open=false", `{"alerts":[]}`},
 		{"/api/v1/quarantine?device=pump-7", `{"quarantine":[]}`},
 	} {
 		r := n.get(c.path)
@@ -272,9 +273,9 @@ func TestEveryErrorIsAProblemWithARemedy(t *testing.T) {
 		{"GET", "/api/v1/devices/pump-7/readings?sensor=%zz", 400, []string{"malformed"}},
 		{"GET", "/api/v1/devices?cursor=x", 400, nil},
 		{"GET", "/api/v1/devices?from=1", 400, []string{"limit, cursor"}},
-		{"GET", "/api/v1/anomalies?open=maybe", 400, []string{"use true or false"}},
-		{"GET", "/api/v1/anomalies?device=a%20b", 400, []string{"device id"}},
-		{"GET", "/api/v1/anomalies?cursor=x", 400, nil},
+		{"GET", "/api/v1/alerts?open=maybe", 400, []string{"use true or false"}},
+		{"GET", "/api/v1/alerts?device=a%20b", 400, []string{"device id"}},
+		{"GET", "/api/v1/alerts?cursor=x", 400, nil},
 		{"GET", "/api/v1/anomalies/stream?device=+", 400, nil},
 		{"GET", "/api/v1/quarantine?limit=1001", 400, []string{"1 to 1000"}},
 		{"GET", "/api/v1/quarantine?open=true", 400, []string{`"open"`}},
@@ -370,10 +371,10 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 	}
 	for path, methods := range map[string]string{
 		"/healthz": "get", "/readyz": "get", "/api/v1/status": "get", "/api/v1/ledger": "get", "/api/v1/telemetry": "post",
-		"/api/v1/devices": "get", "/api/v1/devices/{id}": "get", "/api/v1/devices/{id}/readings": "get", "/api/v1/anomalies": "get",
+		"/api/v1/devices": "get", "/api/v1/devices/{id}": "get", "/api/v1/devices/{id}/readings": "get", "/api/v1/alerts": "get",
 		"/api/v1/anomalies/stream": "get", "/api/v1/quarantine": "get", "/api/v1/quarantine/{id}": "delete",
 		"/api/v1/quarantine/{id}/replay": "post", "/api/v1/cluster/init": "post", "/api/v1/nodes/{id}/drain": "post",
-		"/api/v1/anomalies/{id}/normal": "post", "/api/v1/anomalies/target": "put", "/api/v1/devices/{id}/maintenance": "put",
+		"/api/v1/alerts/normal": "post", "/api/v1/anomalies/target": "put", "/api/v1/devices/{id}/maintenance": "put",
 	} {
 		op := string(doc.Paths[path][methods])
 		if op == "" || !strings.Contains(op, v1.ProblemContentType) || strings.Contains(op, "ErrorModel") {

@@ -91,10 +91,8 @@ func auditDetails(body any) map[string]string {
 		out := auditDetails(&v1.MembersRequest{Devices: r.Devices})
 		out["state"], out["reason"] = r.State, r.Reason
 		return out
-	case *v1.HealthRuleRequest:
-		return ruleDetails(r)
 	case *v1.RuleDefinition:
-		return definitionDetails(r)
+		return ruleDetails(r)
 	case *v1.ResizeRequest:
 		return map[string]string{"shards": strconv.Itoa(r.Shards)}
 	case *RolloutRequest:

@@ -94,13 +94,13 @@ type Backend struct {
 	Dashboards Dashboards // nil: there are none
 	Settings   Settings   // nil omits /api/v1/settings
 
-	Alerts Alerts // nil omits /api/v1/alerts, and anomalies come from Reader
+	Alerts Alerts
 
 	Live     Meter    // nil: nothing is measured
 	Findings Findings // nil: other programs have no say
 
 	PromQL        engine.Cluster // nil: the Prometheus API is not available
-	Notifications Notifications  // nil: there are no receivers, silences or acknowledgements
+	Notifications Notifications  // nil: there are no receivers or silences
 
 	Buckets aggregate.Cluster
 
@@ -178,8 +178,6 @@ type Reader interface {
 	Devices(ctx context.Context, q DeviceQuery) ([]v1.Device, error)
 	// Device describes one device in full; ErrNotFound when it is not known.
 	Device(ctx context.Context, id string) (v1.Device, error)
-	// Anomalies answers newest first, see AnomalyQuery.
-	Anomalies(ctx context.Context, q AnomalyQuery) ([]telemetry.Anomaly, error)
 	// SortedDevices returns devices with their positions, one of which q.After can be. An unknown order is ErrInvalid.
 	SortedDevices(ctx context.Context, q DeviceQuery, order string) (devices []v1.Device, positions []string, err error)
 }
@@ -210,30 +208,6 @@ type Position struct {
 // Before reports whether p comes earlier than q in a list, newest first.
 func (p Position) Before(q Position) bool {
 	return p.Time > q.Time || p.Time == q.Time && p.ID > q.ID
-}
-
-// AnomalyQuery selects anomalies by the time they opened, newest first.
-type AnomalyQuery struct {
-	Device string // "" is every device
-	Open   *bool  // nil is both
-	From   int64  // microseconds, inclusive; math.MinInt64 is open
-	To     int64  // microseconds, exclusive; math.MaxInt64 is open
-	Limit  int    // > 0
-	After  *Position
-
-	ID string // only this one, whatever the others say
-
-	Source string // see telemetry.Anomaly.IsFrom
-}
-
-// Matches reports whether an anomaly belongs to the answer.
-func (q *AnomalyQuery) Matches(a *telemetry.Anomaly) bool {
-	if q.ID != "" {
-		return a.ID == q.ID
-	}
-	return (q.Device == "" || q.Device == a.Device) && (q.Open == nil || *q.Open == (a.Closed == 0)) &&
-		a.Opened >= q.From && a.Opened < q.To && a.IsFrom(q.Source) &&
-		(q.After == nil || q.After.Before(Position{Time: a.Opened, ID: a.ID}))
 }
 
 // Quarantine lists and settles what could not be parsed.

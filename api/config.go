@@ -129,7 +129,7 @@ func (b *Backend) Validate() error {
 	}{
 		{"Ingest", b.Ingest == nil}, {"Cluster", b.Cluster == nil}, {"Reader", b.Reader == nil}, {"Attributes", b.Attributes == nil},
 		{"Quarantine", b.Quarantine == nil}, {"Events", b.Events == nil}, {"Watch", b.Watch == nil},
-		{"Buckets", b.Buckets == nil}, {"Exports", b.Exports == nil},
+		{"Alerts", b.Alerts == nil}, {"Buckets", b.Buckets == nil}, {"Exports", b.Exports == nil},
 	} {
 		if part.missing {
 			problems = append(problems, fmt.Errorf("missing Backend.%s", part.name))

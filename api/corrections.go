@@ -13,7 +13,7 @@ import (
 // Corrections removes wrong readings.
 type Corrections interface {
 	// DeleteReadings deletes the readings selected by Device, Sensor, From and To. When it returns, no query includes them.
-	// It returns ErrNotFound for an unknown device, and ErrConflict if the cluster's feature level is too low.
+	// It returns ErrNotFound for an unknown device.
 	DeleteReadings(ctx context.Context, d telemetry.RangeDeletion) error
 }
 

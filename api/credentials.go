@@ -24,9 +24,6 @@ type Credentials interface {
 	AllCredentials(ctx context.Context, after string, limit int, ends time.Time) ([]v1.DeviceCredentials, error)
 	// Revoke takes one away for good; ErrNotFound when the device has none of that name.
 	Revoke(ctx context.Context, device, credential string) error
-	// Enable and Disable say whether a device may log in. ErrNotFound when it has never been registered.
-	Enable(ctx context.Context, device string) error
-	Disable(ctx context.Context, device string) error
 	Deletions
 }
 
@@ -72,21 +69,6 @@ func (s *Server) credentialRoutes() {
 		}
 		return c.DeviceCredentials(ctx, id)
 	})
-	for _, r := range []struct {
-		id, method, path, summary string
-		do                        func(context.Context, string) error
-	}{
-		{"enable-device", http.MethodPost, "/api/v1/devices/{id}/enable", "Enable logins for a device", c.Enable},
-		{"disable-device", http.MethodPost, "/api/v1/devices/{id}/disable", "Disable logins for a device, keeping its credentials", c.Disable},
-	} {
-		s.act(auth.Operator, huma.Operation{OperationID: r.id, Method: r.method, Path: r.path, Summary: r.summary, Parameters: one}, func(ctx context.Context, p *params) error {
-			id := p.pathDevice()
-			if err := p.err(); err != nil {
-				return err
-			}
-			return r.do(ctx, id)
-		})
-	}
 	s.act(auth.Operator, huma.Operation{
 		OperationID: "revoke-credential", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/credentials/{credential}", Summary: "Permanently revoke a device credential",
 		Parameters: []*huma.Param{pathParam("id", "device"), pathParam("credential", "credential name or name prefix")},

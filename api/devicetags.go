@@ -14,7 +14,7 @@ import (
 type DeviceTags interface {
 	DeviceTags(context.Context) ([]string, error)
 	// SetDeviceTags replaces the tags, and waits until all reachable nodes use them. It returns ErrInvalid for an invalid
-	// tag, and ErrConflict below the feature level.
+	// tag.
 	SetDeviceTags(ctx context.Context, tags []string) error
 }
 

@@ -138,9 +138,9 @@ func TestExpectedAndSearchSayWhatIsWrong(t *testing.T) {
 		wantProblem(t, n.get(path), 400, words)
 	}
 	wantProblem(t, n.get("/api/v1/devices/nobody/expected?sensor=t"), 404, "nobody")
-	wantProblem(t, n.get("/api/v1/anomalies/0-9-9"), 404, "0-9-9", "see GET /api/v1/anomalies")
+	wantProblem(t, n.get("/api/v1/alerts/0-9-9"), 404, "0-9-9", "see GET /api/v1/alerts")
 	n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-9-9", Device: "pump-1", Opened: 1})
-	if a := decode[v1.Anomaly](t, n.get("/api/v1/anomalies/0-9-9")); a.DeviceID != "pump-1" {
+	if a := decode[v1.Anomaly](t, n.get("/api/v1/alerts/0-9-9")); a.DeviceID != "pump-1" {
 		t.Errorf("the anomaly is %+v", a)
 	}
 }

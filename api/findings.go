@@ -180,10 +180,6 @@ func findingAnomaly(f *v1.Finding) telemetry.Anomaly {
 	return a
 }
 
-func sourceParam() *huma.Param {
-	return queryParam("source", "filter by detector name; sluice selects the built-in detectors", stringSchema())
-}
-
 func (p *params) source() string {
 	source := p.query.Get("source")
 	if source != "" && !telemetry.ValidSource(source) {

@@ -25,23 +25,16 @@ type Fleet interface {
 	Health(context.Context, DeviceQuery) ([]v1.DeviceHealth, error)
 	// CountDevices is the number of those that Reader.Devices lists for Where, Search and Registered.
 	CountDevices(context.Context, DeviceQuery) (int, error)
-	// HealthRules lists the rules by name.
-	HealthRules(context.Context) ([]v1.HealthRule, error)
-	// PutHealthRule makes or replaces one; ErrInvalid says what is wrong with it.
-	PutHealthRule(ctx context.Context, name string, rule v1.HealthRuleRequest) error
-	// RemoveHealthRule removes one, whose anomalies close; ErrNotFound when there is none.
-	RemoveHealthRule(ctx context.Context, name string) error
-	// SaveRule is Fleet.PutHealthRule with warnings. It returns when every shard evaluates the rule.
-	SaveRule(ctx context.Context, name string, rule v1.HealthRuleRequest) (v1.SavedRule, error)
-	// Backtest evaluates a rule on stored readings. ErrInvalid reports an invalid rule, or a period that exceeds a limit.
-	Backtest(context.Context, v1.BacktestRequest) (v1.Backtest, error)
 	// ListRules lists all rules by name.
 	ListRules(context.Context) ([]v1.Rule, error)
-	// RuleDefinitions is AlertRules without the state, for which every shard examines its devices.
+	// RuleDefinitions is ListRules without the state, for which every shard examines its devices.
 	RuleDefinitions(context.Context) []v1.Rule
+	// AlertRule and the following methods return ErrNotFound for an unknown rule, and ErrInvalid for an invalid one.
 	AlertRule(ctx context.Context, name string) (v1.Rule, error)
 	// SetRule returns when every shard evaluates the rule.
 	SetRule(ctx context.Context, name string, rule v1.RuleDefinition) (v1.Rule, error)
+	// RemoveRule deletes a rule and closes its alerts.
+	RemoveRule(ctx context.Context, name string) error
 	// TestRule evaluates a rule on stored readings.
 	TestRule(context.Context, v1.RuleTestRequest) (v1.Backtest, error)
 	// UnevaluatedDevices lists devices by ID.
@@ -114,7 +107,7 @@ func (s *Server) fleetRoutes() {
 	s.membersRoute("remove", "Remove devices from a group", false)
 	s.stateRoutes(f)
 	s.healthRoutes(f)
-	s.healthRuleRoutes(f)
+	s.alertRuleRoutes(f)
 	s.countRoute(f)
 	s.sensorRoutes(f)
 }
@@ -146,7 +139,7 @@ func (s *Server) stateRoutes(f Fleet) {
 		if err := p.err(); err != nil {
 			return v1.DeviceHealth{}, err
 		}
-		if _, err := f.SetState(ctx, v1.StatesRequest{StateRequest: *req, Devices: []string{id}}); err != nil {
+		if _, err := s.setState(ctx, v1.StatesRequest{StateRequest: *req, Devices: []string{id}}); err != nil {
 			return v1.DeviceHealth{}, err
 		}
 		return healthOf(ctx, f, id)
@@ -159,6 +152,13 @@ func (s *Server) stateRoutes(f Fleet) {
 		if err != nil {
 			return v1.FleetChange{}, err
 		}
-		return f.SetState(ctx, v1.StatesRequest{StateRequest: req.StateRequest, Devices: ids})
+		return s.setState(ctx, v1.StatesRequest{StateRequest: req.StateRequest, Devices: ids})
 	})
+}
+
+func (s *Server) setState(ctx context.Context, req v1.StatesRequest) (v1.FleetChange, error) {
+	if err := groupsOf(ctx).checkStates(ctx, &req); err != nil {
+		return v1.FleetChange{}, err
+	}
+	return s.backend.Fleet.SetState(ctx, req)
 }

@@ -56,14 +56,3 @@ func (s *Server) healthRoutes(f Fleet) {
 		return list, err
 	})
 }
-
-func (s *Server) healthRuleRoutes(f Fleet) {
-	const path = "/api/v1/health-rules"
-	c := collection{Server: s, path: path, noun: "health-rule", kind: "rule", role: auth.Operator}
-	listRoute(c, "List rules on readings and device health", f.HealthRules, func(l []v1.HealthRule) v1.HealthRuleList { return v1.HealthRuleList{Rules: l} })
-	setRoute(c, "Create or replace a rule", `Its anomalies have the cause "health: NAME".`,
-		f.SaveRule)
-	testRoute(s, "backtest-rule", path+"/backtest", f.Backtest)
-	s.alertRuleRoutes(f)
-	deleteRoute(c, "Delete a rule and close its anomalies", f.RemoveHealthRule)
-}

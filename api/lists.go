@@ -13,7 +13,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // listBufferBytes is how much of a list is collected before it is sent.
@@ -87,15 +86,6 @@ func (s *Server) listRoutes() {
 		return s.backend.Reader.Device(ctx, id)
 	})
 	register(s, auth.Viewer, huma.Operation{
-		OperationID: "anomalies", Method: http.MethodGet, Path: "/api/v1/anomalies", Summary: "List anomalies, most recently opened first",
-		Parameters:    slices.Concat([]*huma.Param{deviceParam(), sourceParam(), queryParam("open", "true for open anomalies, false for closed ones", &huma.Schema{Type: huma.TypeBoolean})}, periodParams(), pageParams(v1.ReadingsLimitMax)),
-		DefaultStatus: http.StatusOK,
-	}, s.listAnomalies)
-	register(s, auth.Viewer, huma.Operation{
-		OperationID: "anomaly", Method: http.MethodGet, Path: "/api/v1/anomalies/{id}", Summary: "Get an anomaly",
-		Parameters: []*huma.Param{pathParam("id", "anomaly id")}, DefaultStatus: http.StatusOK,
-	}, s.getAnomaly)
-	register(s, auth.Viewer, huma.Operation{
 		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "List quarantined messages (invalid telemetry), newest first",
 		Parameters: slices.Concat(quarantineParams(), pageParams(v1.QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listQuarantine)
@@ -136,43 +126,6 @@ func (s *Server) listDevices(ctx context.Context, p *params) (v1.DeviceList, err
 	var list v1.DeviceList
 	list.Devices, list.Next = page(devices, limit, func(d *v1.Device) string { return encodeDeviceCursor(d.ID) })
 	return list, nil
-}
-
-func (s *Server) listAnomalies(ctx context.Context, p *params) (list v1.AnomalyList, err error) {
-	if s.backend.Alerts != nil {
-		return s.listStoredAnomalies(ctx, p)
-	}
-	q := AnomalyQuery{Device: p.device(), Source: p.source(), Open: p.boolean("open"), After: p.position()}
-	q.From, q.To = p.period()
-	limit := p.limit(v1.ReadingsLimitMax)
-	q.Limit = limit + 1
-	found, next, err := listed(ctx, s, p, limit, q, s.backend.Reader.Anomalies, func(a *telemetry.Anomaly) string {
-		return encodePosition(Position{Time: a.Opened, ID: a.ID})
-	})
-	if err != nil {
-		return list, err
-	}
-	list.Anomalies, list.Next = make([]v1.Anomaly, len(found)), next
-	for i := range found {
-		list.Anomalies[i] = AnomalyOf(&found[i])
-	}
-	return list, nil
-}
-
-func (s *Server) getAnomaly(ctx context.Context, p *params) (v1.Anomaly, error) {
-	if s.backend.Alerts != nil {
-		alert, err := s.getAlert(ctx, p)
-		return alert.Anomaly, err
-	}
-	id := p.path("id")
-	found, _, err := listed(ctx, s, p, 1, AnomalyQuery{ID: id, From: math.MinInt64, To: math.MaxInt64, Limit: 1}, s.backend.Reader.Anomalies, nil)
-	switch {
-	case err != nil:
-		return v1.Anomaly{}, err
-	case len(found) == 0:
-		return v1.Anomaly{}, newProblem(http.StatusNotFound, "anomaly %.140q does not exist or is no longer among the latest 10,000 in its shard: see GET /api/v1/anomalies", id)
-	}
-	return AnomalyOf(&found[0]), nil
 }
 
 func (s *Server) listQuarantine(ctx context.Context, p *params) (list v1.QuarantineList, err error) {

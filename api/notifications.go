@@ -11,8 +11,8 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 )
 
-// Notifications manages receivers, silences and acknowledgements. Its methods return ErrInvalid for an invalid request,
-// ErrNotFound for an unknown name or id, and ErrConflict below the required feature level. No result or error has a secret.
+// Notifications manages receivers and silences. Its methods return ErrInvalid for an invalid request, and
+// ErrNotFound for an unknown name or id. No result or error has a secret.
 type Notifications interface {
 	Receivers(ctx context.Context) ([]v1.Receiver, error)
 	PutReceiver(ctx context.Context, name string, req v1.ReceiverRequest) (v1.Receiver, error)
@@ -22,8 +22,6 @@ type Notifications interface {
 	Silences(ctx context.Context) ([]v1.Silence, error)
 	CreateSilence(ctx context.Context, user string, req v1.SilenceRequest) (v1.Silence, error)
 	RemoveSilence(ctx context.Context, id string) error
-	// Acknowledge withdraws the acknowledgement if user is empty.
-	Acknowledge(ctx context.Context, anomaly, user string) error
 }
 
 // receiverBodyBytesMax leaves room for a template and CA certificates.
@@ -32,11 +30,10 @@ const receiverBodyBytesMax = 128 << 10
 // userOf names the sender of an audited request.
 func userOf(ctx context.Context) string { return cmp.Or(infoOf(ctx).user, "anonymous") }
 
-func (s *Server) notificationRoutes(mux *http.ServeMux) {
+func (s *Server) notificationRoutes() {
 	if n := s.backend.Notifications; n != nil {
 		s.receiverRoutes(n)
 		s.silenceRoutes(scopedSilences{n})
-		s.acknowledgementRoutes(mux, n)
 	}
 }
 
@@ -81,22 +78,4 @@ func (s *Server) silenceRoutes(n Notifications) {
 	s.act(auth.Operator, huma.Operation{
 		OperationID: "remove-silence", Method: http.MethodDelete, Path: path + "/{id}", Summary: "End a silence", Parameters: []*huma.Param{pathParam("id", "silence id")},
 	}, func(ctx context.Context, p *params) error { return n.RemoveSilence(ctx, p.path("id")) })
-}
-
-// acknowledgementRoutes use POST because PUT and DELETE would be ambiguous with /api/v1/anomalies/ranges/{sensor}.
-func (s *Server) acknowledgementRoutes(mux *http.ServeMux, n Notifications) {
-	add := func(id, action, summary string, user func(context.Context) string) {
-		s.plain(mux, auth.Operator, huma.Operation{
-			OperationID: id, Method: http.MethodPost, Path: "/api/v1/anomalies/{id}/" + action, Summary: summary,
-			Parameters: []*huma.Param{pathParam("id", "anomaly id")}, Responses: map[string]*huma.Response{"204": {Description: "Committed"}},
-		}, func(w http.ResponseWriter, r *http.Request, p *params) error {
-			anomaly := p.path("id")
-			if err := p.err(); err != nil {
-				return err
-			}
-			return s.watched(w, r, func(ctx context.Context) error { return n.Acknowledge(ctx, anomaly, user(ctx)) })
-		})
-	}
-	add("acknowledge", "ack", "Acknowledge an anomaly: record the user and stop further notifications until it closes", userOf)
-	add("unacknowledge", "unack", "Withdraw the acknowledgement of an anomaly", func(context.Context) string { return "" })
 }

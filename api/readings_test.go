@@ -125,7 +125,7 @@ func TestPagesOfOtherListsNeverRepeatNorSkip(t *testing.T) {
 		id := fmt.Sprintf("0-%d-0", i)
 		n.cluster.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: id, Device: "d", Opened: int64(i / 4)})
 		n.cluster.Insert(fmt.Sprintf("d%02d", i), store.Point{Sensor: "s"})
-		want["anomalies"] = append(want["anomalies"], id)
+		want["alerts"] = append(want["alerts"], id)
 		want["devices"] = append(want["devices"], fmt.Sprintf("d%02d", i))
 	}
 	n.do("POST", "/api/v1/telemetry", strings.NewReader(strings.Repeat("{}\n", 25)), "Content-Type", ndjson)

@@ -22,7 +22,6 @@ var redacted = map[string]auth.Role{
 	"GET /api/v1/mappings/{name}":               auth.Operator,
 	"GET /api/v1/rules":                         auth.Operator,
 	"GET /api/v1/rules/{name}":                  auth.Operator,
-	"GET /api/v1/health-rules":                  auth.Operator,
 	"GET /api/v1/dashboards":                    auth.Operator,
 	"GET /api/v1/dashboards/{name}":             auth.Operator,
 }

@@ -123,10 +123,6 @@ func marshalBody(w io.Writer, v any) error {
 		return writeList(w, "devices", l.Devices, l.Next)
 	case v1.DeviceList:
 		return writeList(w, "devices", l.Devices, l.Next)
-	case v1.AnomalyList:
-		if len(l.Warnings) == 0 {
-			return writeList(w, "anomalies", l.Anomalies, l.Next)
-		}
 	case v1.QuarantineList:
 		return writeList(w, "quarantine", l.Quarantine, l.Next)
 	case v1.StateIntervalList:
@@ -326,7 +322,7 @@ func (s *Server) plainRoutes(mux *http.ServeMux) {
 	s.backupRoutes(mux)
 	s.watchRoutes(mux)
 	s.findingRoutes(mux)
-	s.notificationRoutes(mux)
+	s.notificationRoutes()
 	s.alertRoutes()
 	s.streamRoutes(mux)
 }

@@ -102,7 +102,7 @@ func requestedURL(r *http.Request) *url.URL {
 
 func (g *groupScope) confine(r *http.Request, route scopedRoute) error {
 	backend := &g.server.backend
-	if backend.Memberships == nil || backend.Alerts == nil {
+	if backend.Memberships == nil {
 		return newProblem(http.StatusForbidden, "this server cannot filter by device groups")
 	}
 	if backend.Cluster.ClusterID() == "" {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -81,4 +82,24 @@ func (g *groupScope) checkRegistrations(ctx context.Context, list []v1.Registrat
 		}
 	}
 	return g.require(ctx, devices...)
+}
+
+// checkStates lets callers with groups suspend and activate their devices. Retirement discards sessions, commands and jobs, so
+// they can neither begin nor end it. g may be nil.
+func (g *groupScope) checkStates(ctx context.Context, req *v1.StatesRequest) error {
+	if g == nil {
+		return nil
+	}
+	if err := g.require(ctx, req.Devices...); err != nil {
+		return err
+	}
+	found, err := g.server.backend.Fleet.Health(ctx, DeviceQuery{IDs: req.Devices})
+	if err != nil {
+		return err
+	}
+	retired := lifecycle.Retired.String()
+	if req.State == retired || slices.ContainsFunc(found, func(d v1.DeviceHealth) bool { return d.State == retired }) {
+		return newProblem(http.StatusForbidden, "with access that is limited to device groups, you cannot retire a device or change a retired one")
+	}
+	return nil
 }

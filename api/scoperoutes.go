@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -83,9 +82,8 @@ var scopedRoutes = func() map[string]scopedRoute {
 	add(auth.PermitShadows, byPath, "GET POST DELETE", "/things/{thing}/shadow")
 	add(auth.PermitShadows, byPath, "GET", device+"/shadows", "/api/things/shadow/ListNamedShadowsForThing/{thing}")
 
-	add(auth.PermitAlerts, inBackend, "GET", base+"/alerts", base+"/alerts/summary", base+"/alerts/{id}", base+"/anomalies", base+"/anomalies/{id}")
+	add(auth.PermitAlerts, inBackend, "GET", base+"/alerts", base+"/alerts/summary", base+"/alerts/{id}")
 	add(auth.PermitAlerts, inBackend, "POST", base+"/alerts/ack", base+"/alerts/normal")
-	add(auth.PermitAlerts, byAlert, "POST", base+"/anomalies/{id}/ack", base+"/anomalies/{id}/unack", base+"/anomalies/{id}/normal")
 	add(auth.PermitAlerts, byPath, "PUT DELETE", device+"/maintenance")
 	add(auth.PermitAlerts, nil, "GET", base+"/anomalies/stream")
 	add(auth.PermitAlerts, inBackend, "GET", base+"/silences")
@@ -100,7 +98,8 @@ var scopedRoutes = func() map[string]scopedRoute {
 	manage(permitManage, byPath, "PUT PATCH", device+"/attributes")
 	manage(permitManage, byPath, "GET", device+"/credentials")
 	manage(permitManage, byPath, "DELETE", device+"/credentials/{credential}")
-	manage(permitManage, byPath, "POST", device+"/enable", device+"/disable")
+	manage(permitManage, byPath, "PUT", device+"/state")
+	manage(permitManage, inBackend, "POST", base+"/device-states")
 
 	add(auth.PermitWatch, nil, "GET", messagesPath, retainedPath, retainedMessagePath)
 	add(auth.PermitPublish, nil, "POST", messagesPath)
@@ -145,16 +144,6 @@ func byTopic(g *groupScope, r *http.Request) error {
 		return newProblem(http.StatusForbidden, cause)
 	}
 	return nil
-}
-
-func byAlert(g *groupScope, r *http.Request) error {
-	q := alertquery.All(1)
-	q.IDs = []string{firstPathValue(r)}
-	found, err := g.server.backend.Alerts.List(r.Context(), q)
-	if err == nil && len(found.Alerts) == 0 {
-		return newProblem(http.StatusNotFound, "alert %.140q does not exist or has expired", q.IDs[0])
-	}
-	return err
 }
 
 func bySelection(g *groupScope, r *http.Request) error {

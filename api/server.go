@@ -60,9 +60,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 	if backend.Gatherer == nil {
 		backend.Gatherer = prometheus.DefaultGatherer
 	}
-	if backend.Alerts != nil {
-		backend.Alerts = scopedAlerts{backend.Alerts}
-	}
+	backend.Alerts = scopedAlerts{backend.Alerts}
 	s := &Server{logger: logger, cfg: cfg.withDefaults(), backend: backend, metrics: newMetrics(reg), closing: make(chan struct{}),
 		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
 	s.reads = semaphore.NewWeighted(int64(s.cfg.ReadsMax))

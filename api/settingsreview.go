@@ -65,9 +65,6 @@ func preview(ctx context.Context, review Settings, id v1.SettingID, spec any) (v
 	if spec == nil {
 		return review.Preview(ctx, &v1.ApplyRequest{Delete: []v1.SettingID{id}})
 	}
-	if rule, ok := spec.(*v1.HealthRuleRequest); ok {
-		spec = rule.Definition()
-	}
 	text, err := json.Marshal(spec)
 	if err != nil {
 		return v1.ApplyResult{}, err

@@ -110,7 +110,7 @@ func (o *eventWriter) event(e *Event) {
 	}
 	o.buf = append(o.buf, "event: "+string(e.Kind)+"\ndata: "...)
 	if e.Kind == v1.EventGap {
-		o.buf = append(o.buf, `{"detail":"events may be missing here: list /api/v1/anomalies"}`...)
+		o.buf = append(o.buf, `{"detail":"events may be missing here: list /api/v1/alerts"}`...)
 	} else {
 		data, err := json.Marshal(AnomalyOf(&e.Anomaly))
 		if err != nil { // strings, numbers and our own scalars always marshal

@@ -23,9 +23,6 @@ type Watch interface {
 	// receipt, in microseconds; one that has passed ends a maintenance.
 	// ErrNotFound when the device is not known. Repeating it is harmless.
 	Maintain(ctx context.Context, device string, until int64) error
-	// Normal says that an anomaly was none: it closes, and its pattern counts less
-	// for that device. ErrNotFound when it is not listed any more.
-	Normal(ctx context.Context, anomaly string) error
 	// Target sets how many false alarms a device may raise in 30 days, cluster-wide.
 	// It returns when that is recorded; the shards follow. ErrInvalid for a number that is out of range.
 	Target(ctx context.Context, perMonth float64) error
@@ -36,8 +33,9 @@ type Watch interface {
 	Settings(ctx context.Context) (v1.WatchSettings, error)
 	// SetEndAfter sets the time for which a critical anomaly must be steady to end; 0 is never. ErrInvalid for a time that is out of range.
 	SetEndAfter(ctx context.Context, after time.Duration) error
-	// MarkNormal is Normal for many alerts. With undo, it unmutes their rules instead. It reports for each alert whether
-	// that was possible. After an error some alerts may have changed; a retry is harmless.
+	// MarkNormal closes alerts as normal, so that their patterns count less for their devices. With undo, it unmutes their
+	// rules instead. It reports for each alert whether that was possible.
+	// After an error some alerts may have changed; a retry is harmless.
 	MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error)
 }
 
@@ -87,16 +85,6 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 	})
 	s.rangeRoutes(mux, done)
 	s.endAfterRoute()
-	s.plain(mux, auth.Operator, huma.Operation{
-		OperationID: "normal", Method: http.MethodPost, Path: "/api/v1/anomalies/{id}/normal", Summary: "Mark an anomaly as normal: close it and reduce the device's sensitivity to its pattern",
-		Parameters: []*huma.Param{pathParam("id", "anomaly id")}, Responses: done,
-	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
-		id := p.path("id")
-		if err := p.err(); err != nil {
-			return err
-		}
-		return s.watched(w, r, func(ctx context.Context) error { return s.backend.Watch.Normal(ctx, id) })
-	})
 }
 
 // rangeRoutes are those of physical ranges.

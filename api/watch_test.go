@@ -31,8 +31,8 @@ func TestOperatorsSayWhatIsNoAnomaly(t *testing.T) {
 		{"PUT", "/api/v1/devices/nobody/maintenance", `{"duration":"2d"}`, 404, "nobody"},
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"366d12h"}`, 400, "366 days"},
 		{"PUT", "/api/v1/devices/pump-1/maintenance", `{"duration":"99999h"}`, 400, "366 days"},
-		{"POST", "/api/v1/anomalies/0-1-0/normal", "", 204, ""},
-		{"POST", "/api/v1/anomalies/0-9-9/normal", "", 404, "0-9-9"},
+		{"POST", "/api/v1/alerts/normal", `{"ids":["0-1-0"]}`, 200, `{"alerts":1}`},
+		{"POST", "/api/v1/alerts/normal", `{"ids":["0-9-9"]}`, 200, `"unknown":["0-9-9"]`},
 		{"PUT", "/api/v1/anomalies/target", `{"alarms_per_device_month":2}`, 204, ""},
 		{"PUT", "/api/v1/anomalies/target", `{"alarms_per_device_month":-1}`, 422, "-1"},
 		{"PUT", "/api/v1/anomalies/target", `{}`, 400, "alarms_per_device_month"},
@@ -51,7 +51,7 @@ func TestOperatorsSayWhatIsNoAnomaly(t *testing.T) {
 	if got := n.cluster.MaintenanceUntil("pump-1"); got != later.UnixMicro() {
 		t.Errorf("maintenance until %d, want %d", got, later.UnixMicro())
 	}
-	if r := n.get("/api/v1/anomalies"); !strings.Contains(r.body, `"normal":true`) || strings.Contains(r.body, `"closed":null`) {
+	if r := n.get("/api/v1/alerts"); !strings.Contains(r.body, `"normal":true`) || strings.Contains(r.body, `"closed":null`) {
 		t.Errorf("the anomaly is %s", r.body)
 	}
 	if r := n.do("DELETE", "/api/v1/devices/pump-1/maintenance", nil); r.status != 204 || n.cluster.MaintenanceUntil("pump-1") != 0 {

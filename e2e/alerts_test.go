@@ -216,16 +216,16 @@ func testOperatorsWordsTakeEffect(t *testing.T) {
 	wants(t, "maintenance", succeeds(t, n, "anomalies", "maintenance", "kiln-1", "--for", "2h"), "kiln-1", "until")
 	wants(t, "end of a maintenance", succeeds(t, n, "anomalies", "maintenance", "kiln-2", "--clear"), "kiln-2", "again")
 	post(t, c.Nodes()[1], reading("kiln-1", 1, 999)+reading("kiln-2", 1, 999))
-	list := succeeds(t, c.Nodes()[2], "anomalies", "--json")
+	list := succeeds(t, c.Nodes()[2], "alert", "list", "--json")
 	var a v1.Anomaly
 	if err := json.Unmarshal([]byte(list), &a); err != nil || a.DeviceID != "kiln-2" || a.Closed != nil {
 		t.Fatalf("anomalies %s, error %v, want one of kiln-2 that is open", list, err)
 	}
-	succeeds(t, n, "anomalies", "normal", a.ID)
-	if err := json.Unmarshal([]byte(succeeds(t, n, "anomalies", "--json")), &a); err != nil || a.Closed == nil || !a.Normal {
+	succeeds(t, n, "alert", "normal", a.ID)
+	if err := json.Unmarshal([]byte(succeeds(t, n, "alert", "list", "--json")), &a); err != nil || a.Closed == nil || !a.Normal {
 		t.Errorf("anomaly %+v, error %v, want it closed and normal", a, err)
 	}
-	fails(t, n, `anomaly "0-1-999" not found: sluice anomalies --json lists the ids`, "anomalies", "normal", "0-1-999")
+	fails(t, n, `alerts ["0-1-999"] do not exist or closed too long ago`, "alert", "normal", "0-1-999")
 	wants(t, "target", succeeds(t, n, "anomalies", "target"), "1 false alarms")
 	wants(t, "target", succeeds(t, n, "anomalies", "target", "0.2"), "0.2 false alarms")
 	fails(t, n, "0.001", "anomalies", "target", "1e9")
@@ -326,7 +326,7 @@ func testChangeOfAFleetIsOneNotification(t *testing.T) {
 	}
 	allWait := func(s *v1.ReceiverStatus) bool { return s.Waiting == devices }
 	sender := n.awaitStatus("alerts.webhook", allWait).Node
-	fails(t, n.via, "built in", "notify", "remove", "alerts.webhook")
+	fails(t, n.via, "built in", "notify", "delete", "alerts.webhook")
 	i := slices.IndexFunc(nodes, func(x *devcluster.Node) bool { return x.ID == sender })
 	n.via = nodes[(i+1)%len(nodes)]
 	if err := nodes[i].Kill(); err != nil {

@@ -302,7 +302,7 @@ func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
 		}
 		before[i] = list[0]
 	}
-	succeeds(t, c.Nodes()[1], "anomalies", "normal", before[0].ID)
+	succeeds(t, c.Nodes()[1], "alert", "normal", before[0].ID)
 	feed(700, 1300)
 	if list := anomaliesOf(t, n, "oven-2"); len(list) != 2 || list[0].Cause != before[1].Cause {
 		t.Fatalf("oven-2: %+v, want another anomaly", list)
@@ -328,7 +328,7 @@ func testFeedbackLowersAPatternForThatDeviceAlone(t *testing.T) {
 // anomaliesOf lists a device's, newest first, without silence.
 func anomaliesOf(t *testing.T, n *devcluster.Node, device string) (list []v1.Anomaly) {
 	t.Helper()
-	for line := range strings.Lines(succeeds(t, n, "anomalies", "--device", device, "--json")) {
+	for line := range strings.Lines(succeeds(t, n, "alert", "list", "--device", device, "--json")) {
 		var a v1.Anomaly
 		if err := json.Unmarshal([]byte(line), &a); err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func testApplySettings(t *testing.T) {
 	o.run(0, more, apply+" --confirm", "13 changed")
 	o.run(0, "", "feed consumers", "sink:lake")
 	o.run(0, "", "mapping show meters", "# One number per message.\nrules:\n")
-	o.run(0, "", "anomalies rule set legacy battery<5")
+	o.run(0, "", "rule set low battery<5")
 	o.run(0, "", "mapping set --ready tasmota,ttn")
 	o.run(0, more, apply+" --check", "0 to change, 13 unchanged")
 	dir := filepath.Join(t.TempDir(), "export")

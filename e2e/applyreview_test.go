@@ -206,7 +206,7 @@ func testRenamingKeepsAlertsAndNotifications(t *testing.T) {
 	testenv.Eventually(t, "the receiver learns why", func() bool { return has("on-call resolved f1 thaw rule_deleted") })
 
 	post(t, n, `{"device_id":"weak","sensors":{"battery":3}}`)
-	o.run(0, "", "anomalies rule set low battery<20") // a health rule, which an edit would convert
+	o.run(0, "", "rule set low battery<20")
 	eventuallyPrints(t, n, "alert list --open", "weak")
 	exported := o.run(0, "", "settings show rule low")
 	if out := o.run(0, strings.Replace(exported, "name: low", "name: empty\nrenamed_from: low", 1), "apply -f -"); strings.Contains(out, "warning") {

@@ -84,19 +84,19 @@ func testRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 	sluice := func(args ...string) string { t.Helper(); return runAsOwner(t, im.n, args...) }
 	wants(t, "import", im.run(), "are not enforced yet")
 	im.allows("at first", "lamp", "dt/a new/a devices/door/telemetry")
-	sluice("policy", "put", "other", fileWith(t, "rules: []"))
+	sluice("policy", "set", "other", fileWith(t, "rules: []"))
 	im.allows("beside another policy", "lamp", "dt/a")
-	sluice("policy", "remove", "other")
+	sluice("policy", "delete", "other")
 
 	im.run("--enforce")
 	im.changeAtAWS("get-policy=lamps.json", "topic/dt/", "topic/new/")
 	im.run()
 	im.allows("after a change at AWS", "lamp", "new/a")
 
-	sluice("policy", "put", "other", fileWith(t, "rules: []"))
+	sluice("policy", "set", "other", fileWith(t, "rules: []"))
 	for decision, args := range map[string][]string{
-		"edited in this cluster":    {"policy", "put", "aws-lamps", fileWith(t, "rules: []")},
-		"removed from this cluster": {"policy", "remove", "aws-lamps"},
+		"edited in this cluster":    {"policy", "set", "aws-lamps", fileWith(t, "rules: []")},
+		"removed from this cluster": {"policy", "delete", "aws-lamps"},
 		"":                          {"device", "attributes", "set", "lamp", "fleet.policy=none"},
 	} {
 		sluice(args...)
@@ -106,9 +106,9 @@ func testRepeatedImportKeepsWhatOperatorsDecided(t *testing.T) {
 		im.allows("with --overwrite", "lamp", "new/a")
 	}
 
-	sluice("device", "disable", "lamp")
+	sluice("device", "suspend", "lamp")
 	im.run()
-	wants(t, "credentials", sluice("device", "credentials", "lamp"), "disabled")
+	wants(t, "state", sluice("device", "health", "lamp"), "suspended")
 	sluice("device", "delete", "lamp")
 	wants(t, "import", im.run(), "deleted in this cluster", "attributes of 0 devices set")
 	testenv.Eventually(t, "the device is registered again", func() bool {

@@ -23,8 +23,8 @@ func TestDeviceRotatesItsCertificateAsAtAWS(t *testing.T) {
 func testDeviceRotatesItsCertificateAsAtAWS(t *testing.T) {
 	_, n, _ := secureNode(t)
 	aws := tlstest.New(t)
-	runAsOwner(t, n, "template", "put", "rotate", fileWith(t, `{"Parameters":{"Name":{"Type":"String"}},"Resources":{"thing":{"Type":"AWS::IoT::Thing","Properties":{"ThingName":{"Ref":"Name"}}}}}`))
-	runAsOwner(t, n, "policy", "put", "rotate", fileWith(t, `rules: [{allow: [publish, subscribe], topics: ["$aws/certificates/#", "$aws/provisioning-templates/rotate/#"]}]`))
+	runAsOwner(t, n, "template", "set", "rotate", fileWith(t, `{"Parameters":{"Name":{"Type":"String"}},"Resources":{"thing":{"Type":"AWS::IoT::Thing","Properties":{"ThingName":{"Ref":"Name"}}}}}`))
+	runAsOwner(t, n, "policy", "set", "rotate", fileWith(t, `rules: [{allow: [publish, subscribe], topics: ["$aws/certificates/#", "$aws/provisioning-templates/rotate/#"]}]`))
 	for format, codec := range map[string]struct {
 		write func(any) ([]byte, error)
 		read  func([]byte, any) error

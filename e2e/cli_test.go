@@ -183,7 +183,7 @@ func TestAnomaliesAreFollowed(t *testing.T) {
 	c := testcluster.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, "anomalies", "--follow", "--json", "--api", "http://"+c.Nodes()[2].HTTP)
+	cmd := exec.CommandContext(ctx, binary, "alert", "list", "--follow", "--json", "--api", "http://"+c.Nodes()[2].HTTP)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -224,7 +224,7 @@ func TestAnomaliesAreFollowed(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("Ctrl-C ends --follow with %v", err)
 	}
-	wants(t, "anomalies", succeeds(t, c.Nodes()[1], "anomalies", "--device", "hot"), "hot", "90")
+	wants(t, "anomalies", succeeds(t, c.Nodes()[1], "alert", "list", "--device", "hot"), "hot", "90")
 }
 
 func jsonNumber(f float64) string {

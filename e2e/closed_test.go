@@ -26,7 +26,7 @@ func TestAClaimOpensNoClosedPort(t *testing.T) {
 	as := func(port string, a *tlstest.Authority, name string) string {
 		return publishes(t, port, "--cafile", ca.Path("ca.pem"), "--cert", a.Path(name+".pem"), "--key", a.Path(name+".key"), "-i", name, "-t", "devices/"+name+"/telemetry", "-V", "5")
 	}
-	succeeds(t, n, "template", "put", "lamps", file)
+	succeeds(t, n, "template", "set", "lamps", file)
 	newClaim(t, n, "--certificate", others.Path("shared.pem"))
 	for _, port := range ports {
 		testenv.Eventually(t, "the claim is known", func() bool { return strings.Contains(as(port, others, "shared"), "Not authorized") }) // to publish

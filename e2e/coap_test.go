@@ -221,7 +221,7 @@ func coapCredentials(t *testing.T, n *devcluster.Node, psk, certificate []string
 	refused(plain + "plain/telemetry")
 	refused(secure+"meter/telemetry", "-n")
 	wants(t, "token", coapPost(t, plain+"lamp/telemetry?token="+token, coapReading), "c:2.04")
-	succeeds(t, n, "device", "disable", "lamp")
+	succeeds(t, n, "device", "suspend", "lamp")
 	refused(plain + "lamp/telemetry?token=" + token)
 	for device, args := range map[string][]string{"keyed": psk, "meter": certificate} {
 		for _, library := range []string{"openssl", "gnutls"} {
@@ -230,7 +230,7 @@ func coapCredentials(t *testing.T, n *devcluster.Node, psk, certificate []string
 		wants(t, "own commands", libcoap(t, "openssl", secure+device+"/commands", args...), "c:2.05")
 		wants(t, "another device", coapPost(t, secure+"door/telemetry", coapReading, args...), "c:4.03")
 		wants(t, "another device's commands", libcoap(t, "openssl", secure+"door/commands", args...), "c:4.03")
-		succeeds(t, n, "device", "disable", device)
+		succeeds(t, n, "device", "suspend", device)
 		refused(secure+device+"/telemetry", args...)
 	}
 	coapPost(t, secure+"nobody/telemetry", coapReading, "-B", "30", "-u", "nobody", "-k", psk[3])

@@ -257,7 +257,7 @@ func (x *commanded) sdk(t *testing.T) {
 	if err := os.WriteFile(site, []byte("rules:\n  - {for: {device: '_lock:1'}, allow: [publish, subscribe], topics: '$aws/commands/things/valve/#'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeeds(t, n, "policy", "put", "site", site)
+	succeeds(t, n, "policy", "set", "site", site)
 	wants(t, "with a policy", as("mosquitto_sub", listen...)+as("mosquitto_pub", report...), `{"a":1}`)
 	x.status(t, "valve", "x", "SUCCEEDED")
 

@@ -119,7 +119,7 @@ func (f *shownFleet) findings() {
 // bandIsTheShards compares what is plotted with what the shard has said when it raised the anomaly: to the last bit.
 func (f *shownFleet) bandIsTheShards() {
 	at := f.ovens.Add((ovenSpike - ovenReadings) * ovenEvery)
-	for a, err := range f.admin.Anomalies(f.t.Context(), client.ListQuery{Device: "oven-0", From: at, To: at.Add(time.Second)}) {
+	for a, err := range f.admin.Alerts(f.t.Context(), client.AlertQuery{Device: "oven-0", OpenedFrom: at, To: at.Add(time.Second)}) {
 		f.must(err)
 		list, err := f.admin.Expected(f.t.Context(), client.ReadingsQuery{Device: a.DeviceID, Sensor: a.Sensor, From: at, Page: 5}, 2, "")
 		f.must(err)

@@ -256,11 +256,11 @@ func testAnomalyIsListedAndPushed(t *testing.T) {
 	}
 	post(t, c.Nodes()[0], lines.String())
 	var found []v1.Anomaly
-	for a, err := range clientOf(t, c.Nodes()[2]).Anomalies(ctx, client.ListQuery{Device: "odd"}) {
+	for a, err := range clientOf(t, c.Nodes()[2]).Alerts(ctx, client.AlertQuery{Device: "odd"}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found = append(found, a)
+		found = append(found, a.Anomaly)
 	}
 	if len(found) == 0 || found[len(found)-1].Sensor != "temperature" || found[len(found)-1].Value < 40 {
 		t.Fatalf("anomalies of the odd device: %+v, want the jump of 25 degrees", found)

@@ -138,7 +138,10 @@ func BenchmarkRevoke(b *testing.B) {
 	next := 0
 	for name, end := range map[string]func(string) error{
 		"certificate": func(id string) error { return cl.Revoke(b.Context(), id, shown) },
-		"device":      func(id string) error { return cl.DisableDevice(b.Context(), id) },
+		"device": func(id string) error {
+			_, err := cl.SetState(b.Context(), v1.StateRequest{State: "suspended"}, id)
+			return err
+		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			var took []time.Duration

@@ -53,13 +53,14 @@ func testDevicesAreRegisteredOnAnyNode(t *testing.T) {
 		t.Errorf("a secret is shown:\n%s", table)
 	}
 	succeeds(t, last, "device", "revoke", "lamp-2", made.Credential)
-	succeeds(t, last, "device", "disable", "lamp-1")
-	wants(t, "after that", succeeds(t, first, "device", "credentials"), "revoked", "disabled")
-	succeeds(t, last, "device", "enable", "lamp-1")
+	succeeds(t, last, "device", "suspend", "lamp-1")
+	wants(t, "after that", succeeds(t, first, "device", "credentials"), "revoked")
+	wants(t, "the state", succeeds(t, first, "device", "health", "lamp-1"), "suspended")
+	succeeds(t, last, "device", "activate", "lamp-1")
 	succeeds(t, last, "device", "delete", "lamp-2")
 	wants(t, "deleted", succeeds(t, first, "device", "credentials", "lamp-2"), "deleted", "none")
 
-	fails(t, first, "not registered", "device", "disable", "lamp-3")
+	fails(t, first, "not found: lamp-3", "device", "suspend", "lamp-3")
 	fails(t, first, "64 hexadecimal digits", "device", "register", "lamp-3", "--fingerprint", "12")
 	fails(t, first, "not PEM", "device", "register", "lamp-3", "--certificate", secret)
 	fails(t, first, "invalid device id", "device", "register", "a/b", "--token")
@@ -160,13 +161,13 @@ func TestDevicesLogInWithWhatTheyHave(t *testing.T) {
 	if err := os.WriteFile(site, []byte("rules:\n  - {for: {device: lamp-1}, allow: connect, clients: app-*}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeeds(t, n, "policy", "put", "site", site)
+	succeeds(t, n, "policy", "set", "site", site)
 	check("policy: its own id and topic", true, 1, with("lamp", "lamp-1", "-V", "5"))
 	check("policy: a client id that is allowed to the device", true, 2, with("lamp", "app-7", "-V", "5", "-t", "devices/lamp-1/telemetry"))
 	check("policy: the topic of the client id", false, 2, with("lamp", "app-7", "-V", "5"))
 	check("policy: a client id that is not allowed to another device", false, 0, plain("app-9", "-V", "5", "-u", "lamp-2", "-P", made.Token))
 	check("policy: the token and the topic of its device", true, 0, plain("lamp-2", "-V", "5", "-P", made.Token, "-t", "devices/lamp-2/telemetry"))
-	succeeds(t, n, "policy", "remove", "site")
+	succeeds(t, n, "policy", "delete", "site")
 
 	out, err := exec.CommandContext(t.Context(), "mosquitto_sub", append([]string{"-h", "localhost", "-p", ports[0], "-C", "1", "-W", "30", "-c", "-q", "1"}, "--cafile", ca.Path("ca.pem"),
 		"--cert", aws.Path("keeper.pem"), "--key", aws.Path("keeper.key"), "-i", "keeper", "-t", "devices/keeper/commands")...).Output()
@@ -260,8 +261,8 @@ func testDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 	succeeds(t, n, "device", "revoke", "lamp-1", credentials.OfCertificate(old.Certificates[0].Certificate[0]).Digest.String())
 	ends("revoked", with, true)
 	ends("the other credential", goesOn, false)
-	succeeds(t, n, "device", "disable", "lamp-1")
-	ends("disabled", goesOn, true)
+	succeeds(t, n, "device", "suspend", "lamp-1")
+	ends("suspended", goesOn, true)
 
 	waiting := enter(ports[0], "lamp-2", old)
 	succeeds(t, n, "device", "delete", "lamp-2")
@@ -275,7 +276,7 @@ func testDevicesThatAreTurnedOutLeaveEveryNode(t *testing.T) {
 			}
 		}
 	}
-	succeeds(t, n, "device", "enable", "lamp-1")
+	succeeds(t, n, "device", "activate", "lamp-1")
 	enter(ports[0], "lamp-1", renewed)
 
 	brief := shows("brief")

@@ -20,7 +20,7 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "site.yaml")
 	config := func(code int, want string, args ...string) {
 		t.Helper()
-		stdout, stderr, got := try(t, append([]string{"edge", "config"}, append(args, "--api", "http://"+node.HTTP)...)...)
+		stdout, stderr, got := try(t, append([]string{"gateway", "config"}, append(args, "--api", "http://"+node.HTTP)...)...)
 		if got != code || !strings.Contains(stdout+stderr, want) {
 			t.Fatalf("%v: exit code %d, want %d and %q\n%s%s", args, got, code, want, stdout, stderr)
 		}
@@ -48,7 +48,7 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	defer occupied.Close()
 	succeeds(t, node, "shadow", "update", "plant", "--name", "edge", "--desired", `{"config":{"mqtt":{"listen":"`+occupied.Addr().String()+`"}}}`)
 	testenv.Eventually(t, "the occupied port is reported", func() bool {
-		_, stderr, _ := try(t, "edge", "config", "get", "plant", "--api", "http://"+node.HTTP)
+		_, stderr, _ := try(t, "gateway", "config", "get", "plant", "--api", "http://"+node.HTTP)
 		return strings.Contains(stderr, "config: rolled back") && strings.Contains(stderr, "address already in use")
 	})
 	s.publish("devices/plant-a/telemetry", `{"sensors":{"n":3}}`)

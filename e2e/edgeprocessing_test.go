@@ -31,7 +31,7 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 	f.model("assign pumps --device s-pump")
 	f.model("assign load --all")
 	succeeds(t, n, "anomalies", "range", "t", "--min=-40", "--max=125")
-	if err := cl.PutHealthRule(ctx, "hot", v1.HealthRuleRequest{Where: "t > 100", OnOpen: &v1.RuleAction{Command: "cool"}}); err != nil {
+	if _, err := cl.SetRule(ctx, "hot", v1.RuleDefinition{Condition: "t > 100", OnOpen: &v1.RuleAction{Command: "cool"}}); err != nil {
 		t.Fatal(err)
 	}
 	s := startEdge(t, c, "s", "processing: {reduce: [{sensor: t, deadband: 5}], full_resolution: {before: 3s}}")
@@ -91,8 +91,8 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 
 	local = subscribe(s.MQTT)
 	for _, a := range []v1.Anomaly{raised[0], raised[2]} {
-		s.must(cl.Acknowledge(ctx, a.ID))
-		succeeds(t, n, "anomalies", "normal", a.ID)
+		succeeds(t, n, "alert", "ack", a.ID)
+		succeeds(t, n, "alert", "normal", a.ID)
 		if got := local(); !got.Normal || got.Closed == nil || got.Cause != a.Cause {
 			t.Errorf("after %s was marked as normal, the agent published %+v", a.ID, got)
 		}
@@ -102,7 +102,7 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 		t.Errorf("the cluster announced %+v", a)
 	}
 	testenv.Eventually(t, "the alert of the deleted site is closed", func() error {
-		a, err := cl.Anomaly(ctx, raised[1].ID)
+		a, err := cl.Alert(ctx, raised[1].ID)
 		if err != nil {
 			return err
 		}

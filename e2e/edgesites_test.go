@@ -63,9 +63,9 @@ func (r *siteRig) use(n *devcluster.Node) {
 
 func (r *siteRig) edge(args ...string) string {
 	r.Helper()
-	out, err := testcluster.Command(r, slices.Concat([]string{"edge"}, args, []string{"--api", r.node.URL()})...).CombinedOutput()
+	out, err := testcluster.Command(r, slices.Concat([]string{"gateway"}, args, []string{"--api", r.node.URL()})...).CombinedOutput()
 	if err != nil {
-		r.Fatalf("sluice edge %v: %v\n%s", args, err, out)
+		r.Fatalf("sluice gateway %v: %v\n%s", args, err, out)
 	}
 	return string(out)
 }
@@ -100,7 +100,7 @@ func (r *siteRig) awaitAlerts(want ...string) {
 	r.Helper()
 	testenv.Eventually(r, fmt.Sprint("the alerts are ", want), func() bool {
 		var got []string
-		for a, err := range r.api.Anomalies(r.Context(), client.ListQuery{Source: sites.Source}) {
+		for a, err := range r.api.Alerts(r.Context(), client.AlertQuery{Source: sites.Source}) {
 			if err != nil {
 				return false
 			}
@@ -188,9 +188,9 @@ func (r *siteRig) needsItsCurrentCertificate(t *testing.T) {
 	r.must(err)
 	r.refused(stranger.Report(edgeproto.Status{}), "not an edge site")
 	c := r.connect(r.node, edgeproto.Status{})
-	r.must(r.api.DisableDevice(r.Context(), "p1"))
+	succeeds(t, r.node, "device", "suspend", "p1")
 	r.refused(c.AwaitEnd(), "disconnected")
-	r.must(r.api.EnableDevice(r.Context(), "p1"))
+	succeeds(t, r.node, "device", "activate", "p1")
 
 	replace := func(args ...string) {
 		old := r.gateway

@@ -127,7 +127,7 @@ func (r *plantRig) addAlerts(s plantSettings, works plantOutcome) {
 	var receiver v1.ReceiverSettings
 	receives := json.Unmarshal([]byte(s[v1.SettingID{Kind: "receiver", Name: "on-call"}]), &receiver) == nil
 	route := alertlog.Matcher(receiver.Match)
-	for a, err := range r.admin.Anomalies(r.Context(), client.ListQuery{Open: new(true)}) {
+	for a, err := range r.admin.Alerts(r.Context(), client.AlertQuery{Open: new(true)}) {
 		if err != nil {
 			r.Fatal(err)
 		}

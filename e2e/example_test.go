@@ -89,7 +89,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	finds := func(what string, want int, ok func(latest *v1.Anomaly) bool) (found []v1.Anomaly) {
 		t.Helper()
 		testenv.Eventually(t, what, func() bool {
-			found = listedAnomalies(t, cl, client.ListQuery{Source: "neighbours"})
+			found = listedAnomalies(t, cl, client.AlertQuery{Source: "neighbours"})
 			return len(found) >= want && ok(&found[0])
 		})
 		if len(found) != want {
@@ -115,7 +115,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 
 	send(2, true)
 	a = finds("it finds another", 2, func(*v1.Anomaly) bool { return true })[0]
-	if out, err := exec.Command(binary, "anomalies", "normal", a.ID, "--api", n.URL(), "--api-ca", n.CA, "--token-file", filepath.Join(n.Data, "admin.token")).CombinedOutput(); err != nil {
+	if out, err := exec.Command(binary, "alert", "normal", a.ID, "--api", n.URL(), "--api-ca", n.CA, "--token-file", filepath.Join(n.Data, "admin.token")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	send(1, true)

@@ -19,15 +19,15 @@ import (
 )
 
 // listedAnomalies waits for a cluster that answers.
-func listedAnomalies(t *testing.T, cl *client.Client, q client.ListQuery) (list []v1.Anomaly) {
+func listedAnomalies(t *testing.T, cl *client.Client, q client.AlertQuery) (list []v1.Anomaly) {
 	t.Helper()
 	testenv.Eventually(t, "anomalies are listed", func() bool {
 		list = nil
-		for a, err := range cl.Anomalies(t.Context(), q) {
+		for a, err := range cl.Alerts(t.Context(), q) {
 			if err != nil {
 				return false
 			}
-			list = append(list, a)
+			list = append(list, a.Anomaly)
 		}
 		return true
 	})
@@ -91,9 +91,9 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 		_, taken := hook.of("boiler")
 		return heard && len(taken) > 0 && strings.Contains(strings.Join(subscriber.received(), ""), `"source":"my-watch"`)
 	})
-	wants(t, "list", succeeds(t, via, "anomalies"), "[my-watch] <b>odd</b>", "20.5", "out of physical range")
+	wants(t, "list", succeeds(t, via, "alert", "list"), "[my-watch] <b>odd</b>", "20.5", "out of physical range")
 	wants(t, "devices", succeeds(t, via, "device", "list", "--where", "severity = 60"), "boiler")
-	if own := succeeds(t, via, "anomalies", "--source", "sluice"); strings.Contains(own, "boiler") || !strings.Contains(own, "oven") {
+	if own := succeeds(t, via, "alert", "list", "--source", "sluice"); strings.Contains(own, "boiler") || !strings.Contains(own, "oven") {
 		t.Errorf("our own anomalies:\n%s", own)
 	}
 	if d, err := cl.Device(t.Context(), "boiler"); err != nil || len(d.Anomalies) != 1 || d.Anomalies[0].ID != id || !math.IsNaN(float64(d.Anomalies[0].Expected)) {
@@ -115,7 +115,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	}
 	*first.Severity = 90
 	postFindings(t, cl, first)
-	wants(t, "normal", succeeds(t, via, "anomalies", "normal", id), "marked as normal")
+	wants(t, "normal", succeeds(t, via, "alert", "normal", id), "marked as normal")
 	if got = postFindings(t, cl, first); got[0].Outcome != v1.FindingNormal {
 		t.Errorf("after the operator's word: %+v", got)
 	}
@@ -138,7 +138,7 @@ func TestFindingsStandBesideOurOwnAnomalies(t *testing.T) {
 	})
 
 	listed := func() string {
-		b, _ := json.Marshal(listedAnomalies(t, cl, client.ListQuery{Source: "my-watch", Page: 1}))
+		b, _ := json.Marshal(listedAnomalies(t, cl, client.AlertQuery{Source: "my-watch", Page: 1}))
 		return string(b)
 	}
 	before := listed()

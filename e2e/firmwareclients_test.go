@@ -215,7 +215,7 @@ func (u *updating) requester(t *testing.T, id string) func(topic, payload string
 func (u *updating) assignment(t *testing.T) {
 	policy := filepath.Join(t.TempDir(), "gateway.yaml")
 	os.WriteFile(policy, []byte(`rules: [{for: {identity: gw-1}, allow: [publish, subscribe], topics: ["$aws/things/lock-1/#"]}]`), 0o600)
-	succeeds(t, u.first, "policy", "put", "gateway", policy)
+	succeeds(t, u.first, "policy", "set", "gateway", policy)
 	lock, other, gateway := u.requester(t, "lock-1"), u.requester(t, "lock-2"), u.requester(t, "gw-1")
 	if _, err := clientOf(t, u.first).Publish(t.Context(), []byte(`{"device_id":"lock-1","sensors":{"v":1},"metadata":{"model":"lock","firmware_version":"1"}}`), ""); err != nil {
 		t.Fatal(err)

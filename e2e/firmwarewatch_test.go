@@ -22,7 +22,7 @@ func testCanariesWithAnEarlierAlertStopABadFirmware(t *testing.T) {
 	u.upload(t, "oven", "3", otafleet.Hot, 1000)
 	o := operatorAt{t: t, node: u.first}
 	o.run(0, "", "firmware rollout start oven 2 --stages all --watch 1s --silence 5m --wait", "completed")
-	testenv.Eventually(t, "the alerts of the reboots close", func() bool { return !strings.Contains(o.run(0, "", "anomalies --open"), "oven-") })
+	testenv.Eventually(t, "the alerts of the reboots close", func() bool { return !strings.Contains(o.run(0, "", "alert --open"), "oven-") })
 
 	o.run(0, "", "firmware rollout start oven 3 --stages 4,all --watch 1s --silence 5m")
 	reaches(t, u.first, "oven-3", rolloutspec.RolledBack)

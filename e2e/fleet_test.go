@@ -116,7 +116,7 @@ func (m managed) post(path, kind string, body []byte) {
 
 // raised are the open anomalies of rules; nil while some shard does not answer.
 func (m managed) raised() (out []string) {
-	for a, err := range m.api.Anomalies(m.Context(), client.ListQuery{}) {
+	for a, err := range m.api.Alerts(m.Context(), client.AlertQuery{}) {
 		if err != nil {
 			return nil
 		}
@@ -163,7 +163,7 @@ func fleetGroups(m managed) {
 	m.says("lamp-2 made never", "group", "show", "north")
 
 	// What a device reports, in whatever form, gives it no group and no right.
-	if out, err := m.run("rules:\n  - {allow: connect, clients: '*'}\n  - {for: {fleet.group: north}, allow: publish, topics: 'north/#'}\ndry_run: true", "policy", "put", "site", "-"); err != nil {
+	if out, err := m.run("rules:\n  - {allow: connect, clients: '*'}\n  - {for: {fleet.group: north}, allow: publish, topics: 'north/#'}\ndry_run: true", "policy", "set", "site", "-"); err != nil {
 		m.Fatal(out)
 	}
 	told := []byte(`{"sensors":{"on":1},"metadata":{"fleet.group":"north","group":"north","fleet":{"group":"north"},"state":"retired"}}`)
@@ -175,7 +175,7 @@ func fleetGroups(m managed) {
 	m.selects(`group = "lamps" and fleet.group != "north" and state = "active" and attributes.group = "north"`, "lamp-1")
 	m.says("site, line 3", "policy", "test", "lamp-2", "publish", "north/x")
 	m.says("no rule allows it", "policy", "test", "lamp-1", "publish", "north/x")
-	m.says("", "policy", "remove", "site")
+	m.says("", "policy", "delete", "site")
 
 	// Operators who work at the same time lose nothing.
 	done := make(chan error)
@@ -217,7 +217,7 @@ func fleetStates(m managed) {
 	}
 	m.selects(`state = "made"`, "lamp-2 meter-1")
 	m.says("", "device", "logins", "required", "--force")
-	if out, err := m.run("rules: [{allow: connect, clients: '*'}]", "policy", "put", "any-id", "-"); err != nil {
+	if out, err := m.run("rules: [{allow: connect, clients: '*'}]", "policy", "set", "any-id", "-"); err != nil {
 		m.Fatal(out)
 	}
 	own, other := m.mustConnect(0, "meter-1", "meter-1", password), m.mustConnect(1, "other-id", "meter-1", password)
@@ -247,11 +247,11 @@ func fleetHealth(m managed) {
 		m.Fatalf("health is %+v: %v", d.Health, err)
 	}
 	m.selects("battery_trend < -9.5 and not signal_trend < -1", "s10")
-	m.says("!character 11", "anomalies", "rule", "set", "bad", "battery < low")
-	m.says("is active", "anomalies", "rule", "set", "empty-soon", "battery_days < 14", "--clear-after", "0s")
+	m.says("!character 11", "rule", "set", "bad", "battery < < 1")
+	m.says("is active", "rule", "set", "empty-soon", "battery_days < 14", "--clear-after", "0s")
 	testenv.Eventually(m.T, "nine anomalies", func() bool { return len(m.raised()) == 9 })
-	m.says("s03 battery_days health: empty-soon 60", "anomalies", "list")
-	m.says("empty-soon 60 0s 9", "anomalies", "rule", "list")
+	m.says("60 s03 rule empty-soon", "alert", "list")
+	m.says("empty-soon 60 9 0", "rule", "list")
 
 	before := m.raised()
 	if err := m.c.Nodes()[1].Kill(); err != nil {

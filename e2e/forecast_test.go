@@ -57,9 +57,9 @@ func forecastTanks(t *testing.T, c *devcluster.Cluster) {
 	m.says("falls to 0 in 3d8h", "forecast", "tank-0", "--below", "0", "--step", "2h")
 	m.says("!a forecast of 30d needs 7d12h", "forecast", "tank-0", "--horizon", "30d")
 	m.says("!neither a file nor a device", "forecast", "tank-9")
-	m.says("!single comparison", "anomalies", "rule", "set", "x", "level = 0", "--within", "3d")
-	m.says("is active", append([]string{"anomalies", "rule", "set", "tank-empty"}, rule...)...)
-	m.says("within: 3d", "anomalies", "rule", "list")
+	m.says("!single comparison", "rule", "set", "x", "level = 0", "--within", "3d")
+	m.says("is active", append([]string{"rule", "set", "tank-empty"}, rule...)...)
+	m.says("within: 3d", "rule", "list")
 	if len(c.Nodes()) > 1 {
 		if err := c.Nodes()[1].Kill(); err != nil {
 			t.Fatal(err)
@@ -67,8 +67,8 @@ func forecastTanks(t *testing.T, c *devcluster.Cluster) {
 	}
 	report(130, 131, draining) // one reading is enough only if the stored history has survived
 	testenv.Eventually(t, "every tank has an anomaly", func() bool { return len(m.raised()) == tanks })
-	m.says("level is 35, expected <= 0 in 70h", "anomalies", "list", "--open")
+	m.says("level is 35, expected <= 0 in 70h", "alert", "list", "--open")
 	report(131, 132, func(int) float64 { return 100 })
 	testenv.Eventually(t, "the refill closes the anomalies", func() bool { return len(m.raised()) == 0 })
-	m.says("anomalies: 6, on 6 of 6 devices", slices.Concat([]string{"anomalies", "rule", "test", "--from", "21h"}, rule)...)
+	m.says("alerts: 6, on 6 of 6 devices", slices.Concat([]string{"rule", "test", "--from", "21h"}, rule)...)
 }

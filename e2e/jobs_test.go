@@ -157,7 +157,7 @@ func (f *jobFleet) rights(t *testing.T) {
 		wants(t, "another device", f.ask(t, "gateway", r[0], "/things/pump-2/jobs"+r[1], `{"status":"FAILED"}`), "403")
 	}
 	wants(t, "the routes of operators", f.ask(t, "pump-2", "POST", "/api/v1/jobs/own/cancel", ""), "401")
-	f.sluice(t, "policy", "put", "gateway", writtenFile(t, `rules: [{for: {identity: gateway}, allow: [publish, subscribe], topics: "$aws/things/pump-2/jobs/#"}]`))
+	f.sluice(t, "policy", "set", "gateway", writtenFile(t, `rules: [{for: {identity: gateway}, allow: [publish, subscribe], topics: "$aws/things/pump-2/jobs/#"}]`))
 	wants(t, "with a policy", f.ask(t, "gateway", "POST", "/things/pump-2/jobs/own", `{"status":"SUCCEEDED"}`), "200")
 	wants(t, "beyond it", f.ask(t, "gateway", "GET", "/things/pump-3/jobs", ""), "403")
 	f.sluice(t, "job", "show", "own", "--wait", "2m")

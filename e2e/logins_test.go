@@ -136,7 +136,7 @@ func TestDevicesComeFromTheFactory(t *testing.T) {
 	check("revoked by the authority", false, with(1, "lamp-8", "lamp-8"))
 
 	check("a third one", true, with(1, "lamp-9", "lamp-9"))
-	succeeds(t, n, "ca", "remove", "factory")
+	succeeds(t, n, "ca", "delete", "factory")
 	for port := range ports {
 		check("registered, without the authority", true, with(port, "lamp-9", "lamp-9"))
 		check("under another client id", true, with(port, "lamp-9", "tool-9"))

@@ -160,7 +160,7 @@ func (f *pumpFleet) hasExactly(series string, want ...[]string) {
 
 func (f *pumpFleet) anomalies() []v1.Anomaly {
 	f.scored("pumps.score")
-	return listedAnomalies(f.t, f.client(), client.ListQuery{Source: "model.pumps"})
+	return listedAnomalies(f.t, f.client(), client.AlertQuery{Source: "model.pumps"})
 }
 
 // TestModelsScoreExactlyOnce goes through docs/guides/models.md, with the loss of a node, a resize and a restore during a fault.
@@ -187,7 +187,7 @@ func testModels(t *testing.T, database string) {
 	f.model("add --features amps,amps,amps,flow,flow --outputs label,_,_,_", classifierONNX(t))
 	f.model("assign state --group pumps")
 	f.refusesMistakes()
-	try(t, "anomalies", "rule", "set", "idle", "load.percent < 20", "--api", f.node.URL())
+	try(t, "rule", "set", "idle", "load.percent < 20", "--api", f.node.URL())
 
 	f.send(20)
 	f.dry = true

@@ -165,21 +165,21 @@ func TestNotifications(t *testing.T) {
 
 	post(t, n.via, reading("freezer", 0, -18)+reading("office", 0, 20)+reading("lab", 0, 20))
 	n.run("group add freezers freezer")
-	n.run("anomalies rule set warm temperature>-15 --severity 80 --clear-after 1s")
+	n.run("rule set warm temperature>-15 --severity 80 --clear-after 1s")
 	n.reportUntilMail(-12.5, "CRITICAL freezer: warm, temperature is -12.5")
 	alert := n.awaitFiring("alertname%3Dwarm", 1)[0]
 	if l := alert.Labels; l["device_id"] != "freezer" || l["severity"] != "critical" || l["groups"] != "freezers" {
 		t.Errorf("Alertmanager has %+v", alert)
 	}
 	testenv.Eventually(t, "Slack and the configured webhook have the alert", func() bool { return n.slack.has("freezer: warm") && configured.has("health: warm") })
-	wants(t, "ack", n.run("anomalies ack", alert.Labels["anomaly_id"]), "acknowledged by")
+	wants(t, "ack", n.run("alert ack", alert.Labels["anomaly_id"]), "alerts acknowledged: 1")
 
 	n.silences()
 	n.failOver()
 
 	n.reportUntilMail(-20, "RESOLVED freezer: warm")
 	n.awaitFiring("alertname%3Dwarm", 0)
-	wants(t, "the list", n.run("anomalies --device freezer"), alert.Labels["anomaly_id"], "Z by ")
+	wants(t, "the list", n.run("alert list --device freezer --json"), alert.Labels["anomaly_id"], `"acknowledged":{"by":`)
 	if n.slack.has("office") || n.slack.has("lab") || len(n.mailsWith("brief")) > 0 {
 		t.Error("an alert has bypassed its route or silence")
 	}
@@ -209,7 +209,7 @@ func (n *notifying) silences() {
 	silence := strings.Fields(succeeds(n.T, n.via, "notify", "silence", "add", "--device", "la*", "--for", "1h", "--comment", "rewiring"))[1]
 	wants(n.T, "silences", n.run("notify silence list"), silence, "device la*", "rewiring")
 	n.raise("lab", "lasting", 1, 90)
-	n.run("anomalies normal", n.raise("lab", "brief", 2, 90))
+	n.run("alert normal", n.raise("lab", "brief", 2, 90))
 	n.raise("office", `door "open"`, 1, 90)
 	n.awaitMail(`office: door "open"`)
 	if len(n.mailsWith("lasting")) > 0 {
@@ -218,7 +218,7 @@ func (n *notifying) silences() {
 	// A second silence takes over, and ends by itself.
 	n.run("notify silence add --cause lasting --for 3s")
 	n.run("notify silence add --cause brief --for 1h")
-	succeeds(n.T, n.via, "notify", "silence", "remove", silence)
+	succeeds(n.T, n.via, "notify", "silence", "delete", silence)
 	n.awaitMail("CRITICAL lab: lasting")
 }
 
@@ -302,7 +302,7 @@ func testNotificationsSurviveResizeAndRestore(t *testing.T) {
 	post(t, n.via, reading("freezer", 0, -18)+reading("lab", 0, 20))
 	acknowledged := n.raise("freezer", "acknowledged", 1, 90)
 	testenv.Eventually(t, "the first alert is delivered", func() bool { return n.hook.has(acknowledged) })
-	n.run("anomalies ack", acknowledged)
+	n.run("alert ack", acknowledged)
 	n.run("notify silence add --cause silenced --for 1h")
 	n.hook.down.Store(true)
 	waiting, silenced := n.raise("lab", "waiting", 1, 90), n.raise("freezer", "silenced", 2, 90)
@@ -317,7 +317,7 @@ func testNotificationsSurviveResizeAndRestore(t *testing.T) {
 	n.via = standby(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_WAL_SEGMENT_MIB=4"} }).Nodes()[0]
 	n.run("backup restore --unencrypted --nodes n0", repo, "--secret-file", fileWith(t, oldSecret))
 	testenv.Eventually(t, "the restored cluster delivers", func() bool { return n.hook.has(waiting) })
-	for a, err := range clientOf(t, n.via).Anomalies(t.Context(), client.ListQuery{}) {
+	for a, err := range clientOf(t, n.via).Alerts(t.Context(), client.AlertQuery{}) {
 		if err != nil || (a.Acknowledged != nil) != (a.ID == acknowledged) {
 			t.Errorf("listed %+v, %v", a, err)
 		}
@@ -341,7 +341,8 @@ func consoleNotifications(t *testing.T, cc *consoleCluster) {
 		defer cc.admin.RemoveReceiver(t.Context(), name)
 	}
 	post(t, cc.Nodes()[0], reading("notifier", 0, 20))
-	defer cc.admin.Normal(t.Context(), postFindings(t, cc.admin, findingOf("notifier", 1, 90))[0].ID)
+	finding := postFindings(t, cc.admin, findingOf("notifier", 1, 90))[0]
+	defer cc.admin.MarkAlertsNormal(t.Context(), client.AlertQuery{}, v1.NormalRequest{IDs: []string{finding.ID}})
 	cc.browse(t, "notifications.mjs", nil)
 	if !good.has("test notification") {
 		t.Error("the test button sent nothing")

@@ -75,8 +75,8 @@ func testARuleFollowsADeclaredCounter(t *testing.T) {
 		post(t, o.node, fmt.Sprintf(`{"device_id":"quiet","timestamp":%d,"sensors":{"litres":%d}}`, now+int64(i), (12000+i)*min(1, max(i-2, 2-i))))
 		post(t, o.node, fmt.Sprintf(`{"device_id":"burst","timestamp":%d,"sensors":{"today":%d}}`, now+int64(i), today))
 	}
-	eventuallyPrints(t, o.node, "anomalies", "increase(today, 2h) is 240")
-	if out := o.run(0, "", "anomalies"); strings.Contains(out, "quiet") {
+	eventuallyPrints(t, o.node, "alert", "increase(today, 2h) is 240")
+	if out := o.run(0, "", "alert"); strings.Contains(out, "quiet") {
 		t.Errorf("a single zero has raised an alert:\n%s", out)
 	}
 }

@@ -85,7 +85,7 @@ func testPeers(t *testing.T, c *devcluster.Cluster, hook *receiver) {
 		var got []string
 		defer func() { t.Logf("open: %q", got) }()
 		testenv.Eventually(t, fmt.Sprintf("the open alerts are %q", want), func() bool {
-			list = slices.DeleteFunc(listedAnomalies(t, cl, client.ListQuery{}), func(a v1.Anomaly) bool {
+			list = slices.DeleteFunc(listedAnomalies(t, cl, client.AlertQuery{}), func(a v1.Anomaly) bool {
 				return a.Closed != nil || a.Cause == "missing data" || a.DeviceID == "room0" && a.Source == ""
 			})
 			got = nil

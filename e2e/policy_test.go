@@ -68,7 +68,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 
 	publish(0, "pump-7", "tele/pump-7/STATE", "on", true)
 	says(sluice("", "status"), "every MQTT client may publish and subscribe on all topics")
-	says(sluice("dry_run: true", "policy", "put", "site", "-"), "dry run on all nodes")
+	says(sluice("dry_run: true", "policy", "set", "site", "-"), "dry run on all nodes")
 	publish(1, "pump-7", "tele/pump-7/STATE", "on", true)
 	says(sluice("", "policy", "refusals"), "tele/${device}/STATE", "dry run")
 
@@ -87,7 +87,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	})
 
 	says(sluice("rules:\n  - {allow: publish, topics: 'tele/${device}/#'}\n  - {for: {fleet.group: gateways}, allow: publish, topics: ['gateways/${device}/telemetry', 'devices/${fleet.devices}/telemetry']}",
-		"policy", "put", "site", "-"), "2 rules, in force on all nodes")
+		"policy", "set", "site", "-"), "2 rules, in force on all nodes")
 	for node := range 3 {
 		publish(node, "pump-7", "tele/pump-7/STATE", "unseen", true)
 		publish(node, "pump-7", "tele/pump-8/STATE", "forged", false)
@@ -102,7 +102,7 @@ func TestPoliciesHoldForClientsWithCertificates(t *testing.T) {
 	says(sluice("", "policy", "test", "pump-7", "publish", "tele/pump-8/STATE"), "refused: no rule allows it", "missing rule")
 	says(sluice("", "clients", "show", "dashboard"), "refused", "receive tele/pump-7/STATE")
 
-	sluice("", "policy", "remove", "site")
+	sluice("", "policy", "delete", "site")
 	publish(0, "pump-7", "tele/x", "seen", true)
 	testenv.Eventually(t, "the dashboard gets messages again", func() bool {
 		return strings.Contains(lines.String(), "seen\n")

@@ -47,7 +47,7 @@ func issuing(t *testing.T, ca *tlstest.Authority) (*devcluster.Cluster, []string
 		t.Fatal(err)
 	}
 	succeeds(t, n, "cert", "authority", "create")
-	succeeds(t, n, "template", "put", "lamps", file)
+	succeeds(t, n, "template", "set", "lamps", file)
 	succeeds(t, n, "device", "logins", "required")
 	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {
@@ -158,7 +158,7 @@ func TestTheManualOfProvisioningWorksAsItIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	succeeds(t, n, "cert", "authority", "create")
-	succeeds(t, n, "template", "put", "lamps", file)
+	succeeds(t, n, "template", "set", "lamps", file)
 	succeeds(t, n, "device", "logins", "required")
 	code, _ := newClaim(t, n, "--expires", "5m", "--devices", "1")
 	commands := regexp.MustCompile(`(?m)^    ((?:openssl|curl) (?:.*\\\n)*.*)$`).FindAllStringSubmatch(string(page), -1)
@@ -305,11 +305,11 @@ Resources:
 		t.Fatal(err)
 	}
 	fails(t, n, "template \"factory\" does not exist", "ca", "add", factory.Path("ca.pem"), "--name", "factory", "--template", "factory")
-	succeeds(t, n, "template", "put", "factory", file)
+	succeeds(t, n, "template", "set", "factory", file)
 	succeeds(t, n, "ca", "add", factory.Path("ca.pem"), "--name", "factory", "--template", "factory")
-	fails(t, n, "used by CA factory", "template", "remove", "factory")
+	fails(t, n, "used by CA factory", "template", "delete", "factory")
 	succeeds(t, n, "device", "logins", "required")
-	for i, serial := range []string{"7", "7", ""} {
+	for i, serial := range []string{"7", "7", "", "7"} {
 		factory.IssueAs(fmt.Sprint("c", i), func(x *x509.Certificate) {
 			x.SerialNumber, x.Subject = big.NewInt(int64(10+i)), pkix.Name{CommonName: "Lamp", SerialNumber: serial, Organization: []string{"Bonn"}}
 		})
@@ -336,4 +336,10 @@ Resources:
 	}
 	wants(t, "refusals", succeeds(t, n, "clients", "refusals"), "SerialNumber is missing", "sluice template set")
 	eventuallyPrints(t, n, "audit --action enroll-certificate", "lamp-7", "authority/factory")
+
+	succeeds(t, n, "device", "suspend", "lamp-7")
+	before := succeeds(t, n, "device", "credentials", "lamp-7")
+	if why := comes("c3", ports[0], "lamp-7"); why == "" || succeeds(t, n, "device", "credentials", "lamp-7") != before {
+		t.Errorf("a suspended device has enrolled a further certificate: %q", why)
+	}
 }

@@ -52,7 +52,7 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
   - {topic: "spBv1.0/#", payload: sparkplug}
 `))
 	succeeds(t, n, "device", "logins", "learn")
-	succeeds(t, n, "policy", "put", "site", file("rules:\n  - {allow: publish, topics: 'open/#'}\n"))
+	succeeds(t, n, "policy", "set", "site", file("rules:\n  - {allow: publish, topics: 'open/#'}\n"))
 	host, port, _ := net.SplitHostPort(n.MQTT)
 	cases := []struct{ topic, payload, device, value string }{
 		{"devices/d1/telemetry", `{"sensors":{"t":101}}`, "d1", "101"},

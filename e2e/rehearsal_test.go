@@ -60,7 +60,7 @@ func overheat(t *testing.T, n *devcluster.Node, device string) {
 		if response, err := http.Post(n.URL()+"/api/v1/telemetry", "application/json", body); err == nil {
 			response.Body.Close()
 		}
-		out, _, _ := try(t, "anomalies", "--json", "--api", n.URL())
+		out, _, _ := try(t, "alert", "list", "--json", "--api", n.URL())
 		return strings.Contains(out, device)
 	})
 }

@@ -213,7 +213,10 @@ func (p *works) work(round, pressRows int) {
 			if got := postFindings(p.T, cl, findingOf(id, earlier, 60))[0]; earlier < round && got.Outcome != v1.FindingRepeated {
 				p.Errorf("finding %d of %s, posted again: %+v", earlier, id, got)
 			} else if earlier == 1 && round == 2 {
-				p.must(cl.Normal(ctx, got.ID))
+				marked, err := cl.MarkAlertsNormal(ctx, client.AlertQuery{}, v1.NormalRequest{IDs: []string{got.ID}})
+				if err != nil || marked.Alerts != 1 {
+					p.Errorf("mark %s as normal: %+v, %v", got.ID, marked, err)
+				}
 			}
 		}
 	}
@@ -253,7 +256,7 @@ func (p *works) known() map[string]string {
 		return !strings.Contains(p.get("deletions"), `"left":["`)
 	})
 	paths := []string{
-		"anomalies/settings", "anomalies?source=my-watch", "quarantine", "credentials", "commands", "jobs", "jobs/always/executions", "jobs/round-0/executions", "deletions",
+		"anomalies/settings", "alerts?source=my-watch", "quarantine", "credentials", "commands", "jobs", "jobs/always/executions", "jobs/round-0/executions", "deletions",
 		"retained?filter=%23&payload=true", "devices?where=id+like+%22valve-*%22", "devices?where=attributes.model+%3D+%22v1%22", "latest?devices=" + strings.Join(p.ids, ","),
 		"readings?step=1m&devices=" + strings.Join(p.ids, ","), "devices/" + p.ids[0] + "/readings?limit=7&cursor=" + p.page,
 	}
@@ -264,7 +267,7 @@ func (p *works) known() map[string]string {
 		paths = append(paths, "clients/app-"+id)
 	}
 	for _, x := range p.presses {
-		paths = append(paths, "anomalies?device="+x.device, "devices/"+x.device, "devices/"+x.device+"/readings?sensor=celsius", "devices/"+x.device+"/readings?step=6h")
+		paths = append(paths, "alerts?device="+x.device, "devices/"+x.device, "devices/"+x.device+"/readings?sensor=celsius", "devices/"+x.device+"/readings?step=6h")
 	}
 	out := map[string]string{}
 	for _, path := range paths {

@@ -31,7 +31,7 @@ import (
 // What each kind of client may do while logins are required and policies hold. A new kind has a column here, and a new
 // action a line. SELF is the device itself; meter-1 is one of the gateway's. Who is not let in can do nothing. A program, like the dashboard, is a device, too.
 const rights = `
-                                        certificate token password gateway dashboard nobody unknown wrong disabled revoked deleted factory jwt
+                                        certificate token password gateway dashboard nobody unknown wrong suspended revoked deleted factory jwt
 connect   SELF                          yes         yes   yes      yes     yes       -      -       -     -        -       -       yes     yes
 connect   dashboard-1                   -           -     -        -       yes       -      -       -     -        -       -       -       -
 connect   pump-1                        -           -     -        -       -         -      -       -     -        -       -       -       -
@@ -244,8 +244,8 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 			p.password, credential = token(p.self)
 		}
 		switch kind {
-		case "disabled":
-			succeeds(t, n, "device", "disable", p.self)
+		case "suspended":
+			succeeds(t, n, "device", "suspend", p.self)
 		case "revoked":
 			succeeds(t, n, "device", "revoke", p.self, credential)
 		case "deleted":
@@ -259,7 +259,7 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 	if err := os.WriteFile(policy, []byte(rightsPolicy), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeeds(t, n, "policy", "put", "site", policy)
+	succeeds(t, n, "policy", "set", "site", policy)
 	succeeds(t, n, "device", "logins", "required", "--force")
 	testenv.Eventually(t, "all nodes want credentials", func() bool {
 		return !slices.ContainsFunc(ports, func(port string) bool {

@@ -55,11 +55,11 @@ func testRulesOnReadings(t *testing.T) {
 
 	report(0, `"temperature":-20`, append(freezers, "office")...)
 	m.says("", append([]string{"group", "add", "freezers"}, freezers...)...)
-	m.says("!where, character 15: found \"warm\", expected a number", "anomalies", "rule", "set", "x", "temperature > warm")
-	m.says(`has reported the sensor "temprature"; the closest name is "temperature"`, "anomalies", "rule", "set", "typo", "temprature > 1")
-	m.says(`typo: no device has reported the sensor "temprature"`, "anomalies", "rule", "list")
+	m.says("!condition, character 15: found", "rule", "set", "x", "temperature > > 1")
+	m.says(`has reported the sensor "temprature"; the closest name is "temperature"`, "rule", "set", "typo", "temprature > 1")
+	m.says(`typo: no device has reported the sensor "temprature"`, "rule", "list")
 	rule := []string{"temperature > -15", "--for", "10m", "--clear", "temperature < -17", "--devices", `group = "freezers"`, "--severity", "80"}
-	m.says("is active", slices.Concat([]string{"anomalies", "rule", "set", "freezer-warm"}, rule,
+	m.says("is active", slices.Concat([]string{"rule", "set", "freezer-warm"}, rule,
 		[]string{"--on-open-command", "cool", "--on-open-desired", `{"alarm":true}`, "--on-clear-command", "rest"})...)
 
 	report(1, `"temperature":-14`, append(freezers, "office")...)
@@ -74,8 +74,8 @@ func testRulesOnReadings(t *testing.T) {
 	if after := m.raised(); len(before) > 0 && !slices.Equal(after[:4], before) {
 		t.Errorf("the anomalies were %v, and are %v after the failover", before, after)
 	}
-	m.says("f0 temperature health: freezer-warm 80 -12.5 -15 -", "anomalies", "list", "--open")
-	m.says("- temperature is -12.5 (> -15)", "anomalies", "list", "--open", "--device", "f0")
+	m.says("80 f0 rule freezer-warm", "alert", "list", "--open")
+	m.says("- temperature is -12.5 (> -15)", "alert", "list", "--open", "--device", "f0")
 	commandsAre("cool")
 	for _, id := range freezers {
 		if s, err := cl.Shadow(t.Context(), client.ShadowID{Device: id}, false); err != nil || s.Version != 1 || !strings.Contains(string(s.State), `"alarm":true`) {
@@ -86,20 +86,18 @@ func testRulesOnReadings(t *testing.T) {
 	report(20, `"temperature":-18`, freezers...)
 	testenv.Eventually(t, "the anomalies close", func() bool { return len(m.raised()) == 0 })
 	commandsAre("cool rest")
-	m.says("anomalies: 9, on 9 of 9 devices; readings: 49", append([]string{"anomalies", "rule", "test"}, rule...)...)
+	m.says("alerts: 9, on 9 of 9 devices; readings: 49", append([]string{"rule", "test"}, rule...)...)
 
-	m.says("is active", "anomalies", "rule", "set", "typo", `mode = "fault"`, "--for", "1s")
+	m.says("is active", "rule", "set", "typo", `mode = "fault"`, "--for", "1s")
 	report(21, `"mode":"fault"`, "office")
 	testenv.Eventually(t, "the clock opens the anomaly of a silent device", func() bool { return len(m.raised()) == 1 })
-	m.says("removed", "anomalies", "rule", "remove", "typo")
-	m.says(`"detail":"mode is \"fault\""`, "anomalies", "list", "--json", "--device", "office")
+	m.says("removed", "rule", "delete", "typo")
+	m.says(`"detail":"mode is \"fault\""`, "alert", "list", "--json", "--device", "office")
 	if open := m.raised(); len(open) > 0 {
 		t.Errorf("a removed rule has the anomalies %v", open)
 	}
 
 	report(22, `"battery_level":5,"supply":60,"return":50`, freezers[:2]...)
-	m.says("ambiguous", "anomalies", "rule", "set", "low", "battery < 20", "--for", "1s")
-	m.says("sensors.battery < 20", "rule", "list")
 	m.says("no_sensor for 8 devices: f2", "rule", "set", "low", "battery < 20")
 	m.says("low 60 2 0 8 battery < 20", "rule", "list")
 	m.says("office no_sensor battery has not been reported", "rule", "show", "low")
@@ -108,8 +106,8 @@ func testRulesOnReadings(t *testing.T) {
 		t.Errorf("the pages are %+v and %+v, want 5 and 3 devices: %v", first, rest, err)
 	}
 	m.says("alerts: 2, on 2 of 2 devices", "rule", "test", "supply - return > coalesce(attributes.spread, 8) and battery < 20")
-	m.says("is active", "anomalies", "rule", "set", "away", "last_seen < -1h", "--devices", `group = "freezers"`)
+	m.says("is active", "rule", "set", "away", "last_seen < -1h", "--devices", `group = "freezers"`)
 	m.says("!condition, character 10: found", "rule", "set", "x", "supply - > 8")
 	m.says("!unknown zone", "rule", "set", "x", "supply > 8", "--schedule", "Sat", "--time-zone", "Oslo")
-	m.says("removed", "rule", "remove", "low")
+	m.says("removed", "rule", "delete", "low")
 }

@@ -44,11 +44,11 @@ func testDeclarationsApplyWhenTheCommandReturns(t *testing.T) {
 
 	writer.run(0, "", "mapping set --ready tasmota")
 	wantIncrease(asDropout)
-	writer.run(0, "", "mapping remove tasmota")
+	writer.run(0, "", "mapping delete tasmota")
 	wantIncrease(asReset)
 
 	publish(time.Now().Add(-time.Minute), "level", "1")
-	writer.run(0, "{kind: compatibility, spec: {ignore_null: true}}", "apply -f - --confirm")
+	writer.run(0, "{kind: sensor, name: level, spec: {sensor: level, ignore_null: true}}", "apply -f - --confirm")
 	publish(time.Now().Add(-time.Second), "level", "null")
 	if out := reader.run(0, "", "device latest --sensor level", "m0 "); strings.Contains(out, "absent") {
 		t.Errorf("null has ended a value, although it is to be ignored:\n%s", out)

@@ -204,7 +204,7 @@ func TestShadowsWithTheDeviceSDKsOfAWS(t *testing.T) {
 	if err := os.WriteFile(policy, []byte("rules:\n  - for: {device: hub}\n    allow: [publish, subscribe]\n    topics: $aws/things/lamp/shadow/get/#\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeeds(t, n[0], "policy", "put", "hubs", policy)
+	succeeds(t, n[0], "policy", "set", "hubs", policy)
 	testenv.Eventually(t, "a policy says more", func() bool { return strings.HasPrefix(asHub(n[1], "GET", "lamp"), "HTTP 200") })
 	wants(t, "and no more than it says", asHub(n[1], "POST", "lamp"), "HTTP 403")
 }

@@ -70,7 +70,6 @@ type direct interface {
 	Buckets(context.Context, store.Aggregate) ([]store.Bucket, error)
 	AcceptLoss(context.Context, telemetry.ShardID) error
 	Maintain(ctx context.Context, device string, until int64) error
-	Normal(ctx context.Context, anomaly string) error
 }
 
 // Deps are what the answers are made of. All functions may be called at any time and by many

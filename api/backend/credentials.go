@@ -180,21 +180,3 @@ func (b *Backend) AllCredentials(ctx context.Context, after string, limit int, e
 func (b *Backend) Revoke(ctx context.Context, id, credential string) error {
 	return b.registry().Revoke(ctx, id, credential)
 }
-
-// Enable implements api.Credentials.
-func (b *Backend) Enable(ctx context.Context, id string) error {
-	return b.change(ctx, credentials.Enable, id)
-}
-
-// Disable implements api.Credentials.
-func (b *Backend) Disable(ctx context.Context, id string) error {
-	return b.change(ctx, credentials.Disable, id)
-}
-
-func (b *Backend) change(ctx context.Context, do credentials.Act, id string) error {
-	err := b.registry().Change(ctx, []credentials.Change{{Do: do, Device: id}})[0].Err
-	if errors.Is(err, device.ErrNotFound) {
-		return fmt.Errorf("device %q is not registered: %w", id, device.ErrNotFound)
-	}
-	return err
-}

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/route"
@@ -22,7 +20,6 @@ type reader interface {
 	Await(ctx context.Context, device string, writes []telemetry.Write) error
 	Devices(context.Context, machine.DeviceQuery) ([]machine.Device, error)
 	Device(ctx context.Context, id string) (machine.Device, error)
-	Anomalies(context.Context, anomalies.Filter) ([]telemetry.Anomaly, error)
 }
 
 // Await implements api.Reader.
@@ -87,16 +84,4 @@ func describeDevice(d *machine.Device) v1.Device {
 		out.Anomalies = append(out.Anomalies, api.AnomalyOf(&d.Open[i]))
 	}
 	return out
-}
-
-// Anomalies implements api.Reader.
-func (b *Backend) Anomalies(ctx context.Context, q api.AnomalyQuery) ([]telemetry.Anomaly, error) {
-	f := anomalies.Filter{Device: q.Device, Open: q.Open, From: q.From, To: q.To, Limit: q.Limit}
-	f.ID, f.Source = q.ID, q.Source
-	if q.After != nil {
-		f.AfterTime, f.AfterID = q.After.Time, q.After.ID
-	}
-	found, err := b.Shards.Anomalies(ctx, f)
-	// Nodes of the release before do not know the filter.
-	return slices.DeleteFunc(found, func(a telemetry.Anomaly) bool { return !a.IsFrom(q.Source) }), err
 }

@@ -120,8 +120,8 @@ func (r *ruleState) document() v1.Rule {
 	}
 	if r.Version == 0 && !r.Health {
 		out.Condition, out.Clear = filter.QualifySensors(r.Condition), filter.QualifySensors(r.Clear)
-		out.Warnings = ambiguity(r.Rule)
 	}
+	out.Warnings = ambiguity(r.Rule)
 	if warning := r.warning(); warning != "" {
 		out.Warnings = append(out.Warnings, warning)
 	}
@@ -174,4 +174,16 @@ func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery
 	}
 	slices.SortFunc(list, func(x, y v1.UnevaluatedDevice) int { return cmp.Compare(x.DeviceID, y.DeviceID) })
 	return list[:min(len(list), q.Limit)], err
+}
+
+// ambiguity warns of a stored rule whose names mean something else in a new rule.
+func ambiguity(r *rules.Rule) []string {
+	if r.Health && namesSensors(r.Condition) {
+		return []string{"severity and state are fields of the device here, but sensors in a new or changed condition, unless that contains the word anomaly"}
+	}
+	qualified := filter.QualifySensors(r.Condition)
+	if r.Version != 0 || r.Health || qualified == r.Condition {
+		return nil
+	}
+	return []string{"the condition is ambiguous and means " + qualified + ", with sensors of exactly these names: use sluice rule set for health fields"}
 }

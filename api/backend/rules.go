@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -100,7 +101,7 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 
 // SetRule implements api.Fleet.
 func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDefinition) (v1.Rule, error) {
-	r, err := b.compileCurrent(name, &definition)
+	r, err := b.compileDefinition(ctx, name, &definition)
 	if err != nil {
 		return v1.Rule{}, err
 	}
@@ -109,11 +110,14 @@ func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDe
 		return v1.Rule{}, err
 	}
 	saved, err := b.AlertRule(ctx, name)
-	saved.Warnings = warnings
+	saved.Warnings = slices.Concat(warnings, ambiguity(r))
 	return saved, err
 }
 
 func (b *Backend) storeRule(ctx context.Context, r *rules.Rule) (warnings []string, err error) {
+	if r.Health { // it has no sensors to survey
+		return nil, b.changeRule(ctx, r.Name, replace(r.Text))
+	}
 	survey, err := b.survey(ctx, r)
 	if err != nil {
 		return nil, err
@@ -149,8 +153,8 @@ func (b *Backend) survey(ctx context.Context, r *rules.Rule) (*rules.Survey, err
 // ruleInstallMax is how long a change waits for the shards, whose leaders check four times a second.
 const ruleInstallMax = 20 * time.Second
 
-// RemoveHealthRule implements api.Fleet.
-func (b *Backend) RemoveHealthRule(ctx context.Context, name string) error {
+// RemoveRule implements api.Fleet.
+func (b *Backend) RemoveRule(ctx context.Context, name string) error {
 	return b.changeRule(ctx, name, remove(noSuchRule(name)))
 }
 

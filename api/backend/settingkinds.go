@@ -83,7 +83,7 @@ func (d declared) ruleKind() *apply.Kind {
 	return apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
 		Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
 			func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
-		Set: d.setRule, Delete: d.RemoveHealthRule, Rename: d.renameRule, Selectors: []string{"devices"},
+		Set: d.setRule, Delete: d.RemoveRule, Rename: d.renameRule, Selectors: []string{"devices"},
 	})
 }
 
@@ -216,7 +216,7 @@ func (d declared) reviewPolicy(ctx context.Context, name, _, after string) (revi
 
 // setRule is SetRule without its queries of all devices, which unchanged rules do not need.
 func (d declared) setRule(ctx context.Context, name string, definition v1.RuleDefinition) error {
-	r, err := d.compileCurrent(name, &definition)
+	r, err := d.compileDefinition(ctx, name, &definition)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ type AlertQuery struct {
 	Open         *bool
 	Acknowledged *bool
 	From, To     time.Time // the alert was open at some time in this period; To is exclusive
+	OpenedFrom   time.Time // the alert opened at or after this time
 
 	BySeverity bool // most severe first instead of newest first; only for open alerts
 	Page       int  // alerts per request; 0 is 10,000
@@ -44,6 +45,9 @@ func (q *AlertQuery) values(cursor string) url.Values {
 		if flag != nil {
 			v.Set(name, strconv.FormatBool(*flag))
 		}
+	}
+	if !q.OpenedFrom.IsZero() {
+		v.Set("opened_from", q.OpenedFrom.UTC().Format(time.RFC3339Nano))
 	}
 	v["attribute"] = q.Attributes
 	if q.BySeverity {

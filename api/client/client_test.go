@@ -139,7 +139,7 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 		t.Errorf("devices: %+v", got)
 	}
 	open := true
-	if got := all(t, c.Anomalies(ctx, client.ListQuery{Device: "d", Open: &open})); len(got) != 1 || got[0].Closed != nil {
+	if got := all(t, c.Alerts(ctx, client.AlertQuery{Device: "d", Open: &open})); len(got) != 1 || got[0].Closed != nil {
 		t.Errorf("anomalies: %+v", got)
 	}
 	counts, err := c.Publish(ctx, []byte("{bad\n"), "")

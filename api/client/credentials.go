@@ -45,16 +45,6 @@ func (c *Client) Revoke(ctx context.Context, device, credential string) error {
 	return c.act(ctx, http.MethodDelete, devicePath(device)+"/credentials/"+url.PathEscape(credential))
 }
 
-// EnableDevice and DisableDevice say whether a device may log in.
-func (c *Client) EnableDevice(ctx context.Context, device string) error {
-	return c.act(ctx, http.MethodPost, devicePath(device)+"/enable")
-}
-
-// DisableDevice is the opposite of EnableDevice.
-func (c *Client) DisableDevice(ctx context.Context, device string) error {
-	return c.act(ctx, http.MethodPost, devicePath(device)+"/disable")
-}
-
 // DeviceLogins says whether MQTT clients need credentials.
 func (c *Client) DeviceLogins(ctx context.Context) (v1.DeviceLogins, error) {
 	return get[v1.DeviceLogins](ctx, c, loginsPath, nil)

@@ -21,8 +21,3 @@ func (c *Client) Expected(ctx context.Context, q ReadingsQuery, before int, curs
 	}
 	return get[v1.ExpectedList](ctx, c, "/api/v1/devices/"+url.PathEscape(q.Device)+"/expected", v)
 }
-
-// Anomaly is the one with an id; v1.ErrNotFound once it is no longer listed.
-func (c *Client) Anomaly(ctx context.Context, id string) (v1.Anomaly, error) {
-	return get[v1.Anomaly](ctx, c, "/api/v1/anomalies/"+url.PathEscape(id), nil)
-}

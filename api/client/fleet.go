@@ -68,20 +68,3 @@ func (c *Client) FleetHealth(ctx context.Context, where string) iter.Seq2[v1.Dev
 		return l.Devices, l.Next, err
 	})
 }
-
-// HealthRules lists the rules that raise anomalies about the health of devices.
-func (c *Client) HealthRules(ctx context.Context) ([]v1.HealthRule, error) {
-	list, err := get[v1.HealthRuleList](ctx, c, "/api/v1/health-rules", nil)
-	return list.Rules, err
-}
-
-// PutHealthRule makes or replaces one.
-func (c *Client) PutHealthRule(ctx context.Context, name string, rule v1.HealthRuleRequest) error {
-	_, err := c.SaveRule(ctx, name, rule)
-	return err
-}
-
-// RemoveHealthRule removes one; v1.ErrNotFound when there is none.
-func (c *Client) RemoveHealthRule(ctx context.Context, name string) error {
-	return c.act(ctx, http.MethodDelete, "/api/v1/health-rules/"+url.PathEscape(name))
-}

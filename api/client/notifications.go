@@ -50,14 +50,3 @@ func (c *Client) CreateSilence(ctx context.Context, req v1.SilenceRequest) (v1.S
 func (c *Client) RemoveSilence(ctx context.Context, id string) error {
 	return c.act(ctx, http.MethodDelete, "/api/v1/silences/"+url.PathEscape(id))
 }
-
-// Acknowledge records that the caller is handling an anomaly; v1.ErrNotFound if it is not listed.
-func (c *Client) Acknowledge(ctx context.Context, id string) error {
-	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPost, path: "/api/v1/anomalies/" + url.PathEscape(id) + "/ack"})
-	return err
-}
-
-// Unacknowledge withdraws the acknowledgement of an anomaly.
-func (c *Client) Unacknowledge(ctx context.Context, id string) error {
-	return c.act(ctx, http.MethodPost, "/api/v1/anomalies/"+url.PathEscape(id)+"/unack")
-}

@@ -265,15 +265,12 @@ func (c *Client) Devices(ctx context.Context, where string) iter.Seq2[v1.Device,
 	})
 }
 
-// ListQuery selects anomalies by the time they opened, or quarantined messages
-// by their receipt, newest first.
+// ListQuery selects quarantined messages or dead letters by their receipt, newest first.
 type ListQuery struct {
 	Device string    // "" is every device
-	Open   *bool     // anomalies only; nil is both
 	From   time.Time // inclusive; zero is open
 	To     time.Time // exclusive; zero is open
-	Page   int       // entries per request, 0 is 10,000 (1,000 of quarantine)
-	Source string    // anomalies only: the program that has posted them, or "sluice"; "" is any
+	Page   int       // entries per request; 0 is 1,000
 
 	Reason  string // quarantine only: a part of the reason
 	Waiting bool   // quarantine only: messages that wait for a permission, a mapping or memory
@@ -284,27 +281,13 @@ func (q *ListQuery) values(cursor string) url.Values {
 	if q.Device != "" {
 		v.Set("device", q.Device)
 	}
-	if q.Source != "" {
-		v.Set("source", q.Source)
-	}
 	if q.Reason != "" {
 		v.Set("reason", q.Reason)
 	}
 	if q.Waiting {
 		v.Set("waiting", "true")
 	}
-	if q.Open != nil {
-		v.Set("open", strconv.FormatBool(*q.Open))
-	}
 	return v
-}
-
-// Anomalies walks anomalies, newest first.
-func (c *Client) Anomalies(ctx context.Context, q ListQuery) iter.Seq2[v1.Anomaly, error] {
-	return walk(func(cursor string) ([]v1.Anomaly, string, error) {
-		l, err := get[v1.AnomalyList](ctx, c, "/api/v1/anomalies", q.values(cursor))
-		return l.Anomalies, l.Next, err
-	})
 }
 
 // Quarantine walks quarantined messages, newest first.

@@ -23,11 +23,6 @@ func (c *Client) EndMaintenance(ctx context.Context, device string) error {
 	return err
 }
 
-// Normal says that an anomaly was none; v1.ErrNotFound when it is not listed.
-func (c *Client) Normal(ctx context.Context, id string) error {
-	return c.act(ctx, http.MethodPost, "/api/v1/anomalies/"+url.PathEscape(id)+"/normal")
-}
-
 // WatchSettings are the target of false alarms and the physical ranges.
 func (c *Client) WatchSettings(ctx context.Context) (v1.WatchSettings, error) {
 	return get[v1.WatchSettings](ctx, c, "/api/v1/anomalies/settings", nil)

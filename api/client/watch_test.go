@@ -31,7 +31,6 @@ func TestOperatorsWords(t *testing.T) {
 	for name, err := range map[string]error{
 		"maintenance of nobody": c.Maintain(ctx, "nobody", time.Now().Add(time.Hour)),
 		"end of a maintenance":  c.EndMaintenance(ctx, "nobody"),
-		"an anomaly of nobody":  c.Normal(ctx, "0-9-9"),
 	} {
 		if !errors.Is(err, v1.ErrNotFound) {
 			t.Errorf("%s: %v, want not found", name, err)

@@ -180,3 +180,19 @@ func (f *frame) Select(name, unset string, options ...string) selection {
 	}
 	return s
 }
+
+// anomalyPage is a page of alerts without the attributes of their devices, for plots and the page of a device.
+type anomalyPage struct {
+	Anomalies []v1.Anomaly // never nil
+	Next      string
+}
+
+// readAnomalies takes the parameters of GET /api/v1/alerts.
+func readAnomalies(v *visit, query url.Values) (anomalyPage, error) {
+	list, err := get[v1.AlertList](v, "/api/v1/alerts", query)
+	page := anomalyPage{Anomalies: make([]v1.Anomaly, len(list.Alerts)), Next: list.Next}
+	for i := range list.Alerts {
+		page.Anomalies[i] = list.Alerts[i].Anomaly
+	}
+	return page, err
+}

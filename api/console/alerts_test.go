@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"fmt"
-	"math"
 	"net/http"
 	"net/url"
 	"testing"
@@ -11,36 +10,21 @@ import (
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/bench/apitest"
 	alerthistory "github.com/sluice-iot/sluice/internal/alerting/history"
 	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// memoryAlerts serves the alerts of a test cluster, and counts acknowledgements without storing them.
+// memoryAlerts adds a warning to the alerts of a test cluster.
 type memoryAlerts struct {
-	cluster *apitest.Cluster
+	api.Alerts
 	warning string
 }
 
 func (m *memoryAlerts) List(ctx context.Context, q alertquery.Query) (alerthistory.Result, error) {
-	all, err := m.cluster.Anomalies(ctx, api.AnomalyQuery{To: math.MaxInt64, Limit: math.MaxInt32})
-	page := alertquery.NewPage(q)
-	for i := range all {
-		page.Offer(&all[i], func(_, _ string) string { return "" })
-	}
-	return alerthistory.Result{Alerts: page.Alerts(), Warning: m.warning}, err
-}
-
-func (m *memoryAlerts) Summary(ctx context.Context, q alertquery.Query) (v1.AlertSummary, error) {
-	q.Limit = 1000
-	result, err := m.List(ctx, q)
-	return v1.AlertSummary{Open: len(result.Alerts), Devices: len(result.Alerts)}, err
-}
-
-func (m *memoryAlerts) Acknowledge(ctx context.Context, q alertquery.Query, _ string) (int, []string, error) {
-	summary, err := m.Summary(ctx, q)
-	return summary.Open, nil, err
+	result, err := m.Alerts.List(ctx, q)
+	result.Warning = m.warning
+	return result, err
 }
 
 // siteWithAlerts has 120 open alerts. The oldest is the only critical one.

@@ -56,7 +56,7 @@ func newSite(t *testing.T, everybody auth.Role, change ...func(*api.Backend)) *s
 	must(t, s.tokens.Set(texts))
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 	backend := s.cluster.Backend()
-	s.alerts = &memoryAlerts{cluster: s.cluster}
+	s.alerts = &memoryAlerts{Alerts: backend.Alerts}
 	backend.Alerts = s.alerts
 	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: everybody, Certificates: map[string]auth.Role{"alice": auth.Admin}, Settled: func() bool { return true }}, s.tokens, nil)
 	for _, f := range change {

@@ -61,7 +61,7 @@ type devicePage struct {
 
 	Thresholds  section[[]threshold]
 	Connection  section[v1.MQTTClient]
-	Anomalies   section[v1.AnomalyList]
+	Anomalies   section[anomalyPage]
 	Trace       section[v1.Trace]
 	Diagnosis   section[v1.Diagnosis]
 	Shadow      section[shadowState]
@@ -96,7 +96,9 @@ func showDevice(v *visit) (answer, error) {
 				p.Connection.take(v.api.MQTTClient(v.ctx(), p.ID))
 			}
 		},
-		func() { p.Anomalies.take(anomaliesOf(v, p.ID, recentShown)) },
+		func() {
+			p.Anomalies.take(readAnomalies(v, url.Values{"device": {p.ID}, "limit": {strconv.Itoa(recentShown)}}))
+		},
 		func() {
 			p.Trace.take(get[v1.Trace](v, path+"/trace", url.Values{"limit": {strconv.Itoa(recentShown)}}))
 		},
@@ -217,10 +219,6 @@ func latestOf(latest []v1.Reading, sensor string) *v1.Reading {
 }
 
 func hasSensor(latest []v1.Reading, sensor string) bool { return latestOf(latest, sensor) != nil }
-
-func anomaliesOf(v *visit, device string, limit int) (v1.AnomalyList, error) {
-	return get[v1.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "limit": {strconv.Itoa(limit)}})
-}
 
 func shadowOf(v *visit, id client.ShadowID) (state shadowState, err error) {
 	s, err := v.api.Shadow(v.ctx(), id, false)

@@ -106,7 +106,8 @@ func markNormal(v *visit) (answer, error) {
 	if v.r.PostFormValue("do") == "undo" {
 		return unmute(v, id)
 	}
-	if err := v.api.Normal(v.ctx(), id); err != nil {
+	result, err := v.api.MarkAlertsNormal(v.ctx(), client.AlertQuery{}, v1.NormalRequest{IDs: []string{id}})
+	if err := cmp.Or(err, unchangeable(result.Unknown)); err != nil {
 		return nil, err
 	}
 	return seeOther{to: localPath(v.r.PostFormValue("back"), "/alerts"), notice: "Marked as normal."}, nil
@@ -121,9 +122,19 @@ func unmute(v *visit, id string) (answer, error) {
 }
 
 func acknowledge(v *visit) (answer, error) {
-	change, notice := v.api.Acknowledge, "Acknowledged. No further notifications are sent until it closes."
-	if v.r.PostFormValue("do") == "undo" {
-		change, notice = v.api.Unacknowledge, "The acknowledgement was withdrawn."
+	req := v1.AcknowledgeRequest{IDs: []string{v.r.PathValue("id")}, Undo: v.r.PostFormValue("do") == "undo"}
+	notice := "Acknowledged. No further notifications are sent until it closes."
+	if req.Undo {
+		notice = "The acknowledgement was withdrawn."
 	}
-	return seeOther{to: localPath(v.r.PostFormValue("back"), "/alerts"), notice: notice}, change(v.ctx(), v.r.PathValue("id"))
+	result, err := v.api.AcknowledgeAlerts(v.ctx(), client.AlertQuery{}, req)
+	return seeOther{to: localPath(v.r.PostFormValue("back"), "/alerts"), notice: notice}, cmp.Or(err, unchangeable(result.Unknown))
+}
+
+// unchangeable returns the error for the IDs that a change of alerts has not found, or nil if there are none.
+func unchangeable(unknown []string) error {
+	if len(unknown) == 0 {
+		return nil
+	}
+	return failure(http.StatusNotFound, "Alert %.140q does not exist, or closed too long ago. See the Alerts page.", unknown[0])
 }

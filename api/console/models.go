@@ -129,7 +129,7 @@ func (d *modelledDevice) sortKey(column int, descending bool) string {
 // readAnomalies finds those of the model, and of rules on its outputs.
 func (m *modelView) readAnomalies(v *visit) error {
 	read := 0
-	for a, err := range v.api.Anomalies(v.ctx(), client.ListQuery{Open: new(true)}) {
+	for a, err := range v.api.Alerts(v.ctx(), client.AlertQuery{Open: new(true)}) {
 		if m.MoreAnomalies = read == modelAnomaliesRead; err != nil || m.MoreAnomalies {
 			return err
 		}
@@ -137,7 +137,7 @@ func (m *modelView) readAnomalies(v *visit) error {
 			continue
 		}
 		if i := slices.IndexFunc(m.Devices, func(d *modelledDevice) bool { return d.ID == a.DeviceID }); i >= 0 {
-			m.Devices[i].Anomalies = append(m.Devices[i].Anomalies, a)
+			m.Devices[i].Anomalies = append(m.Devices[i].Anomalies, a.Anomaly)
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func readPeerBand(v *visit, name, device string, query url.Values) (answer, erro
 			out.Rows = append(out.Rows, [...]v1.Float{milliseconds(s.Time), s.Value, s.Median, s.Low, s.High, 0})
 		}
 	}
-	list, err := get[v1.AnomalyList](v, "/api/v1/anomalies", url.Values{"device": {device}, "source": {compared.SourcePrefix + name}})
-	out.Anomalies = append([]v1.Anomaly{}, list.Anomalies...)
+	list, err := readAnomalies(v, url.Values{"device": {device}, "source": {compared.SourcePrefix + name}})
+	out.Anomalies = list.Anomalies
 	return asJSON{out}, err
 }

@@ -157,8 +157,8 @@ func readSeries(v *visit) (answer, error) {
 	if list.More && len(list.Readings) > 0 {
 		of.Set("to", (list.Readings[len(list.Readings)-1].Time + 1).String())
 	}
-	anomalies, err := get[v1.AnomalyList](v, "/api/v1/anomalies", of)
-	out.Anomalies = append([]v1.Anomaly{}, anomalies.Anomalies...)
+	anomalies, err := readAnomalies(v, of)
+	out.Anomalies = anomalies.Anomalies
 	err = errors.Join(err, out.prependRollups(v, id, query))
 	if peers != "" && len(list.Readings) > 1 {
 		err = errors.Join(err, out.readPeers(v, peers, query.Get("sensor"), list.Readings))

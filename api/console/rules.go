@@ -180,12 +180,12 @@ func saveRule(v *visit) (answer, error) {
 	if e.needsConfirmation(v, name, &rule) {
 		return e.view(v, http.StatusConflict), nil
 	}
-	warnings, err := setRule(v, name, &rule)
+	saved, err := v.api.SetRule(v.ctx(), name, rule)
 	if err != nil {
 		return e.refuse(v, err)
 	}
 	notice := "Rule " + name + " was saved."
-	for _, warning := range warnings {
+	for _, warning := range saved.Warnings {
 		notice += " " + sentence(warning)
 	}
 	return seeOther{to: "/rules", notice: notice}, nil
@@ -210,17 +210,6 @@ func (e *ruleEditor) needsConfirmation(v *visit, name string, rule *v1.RuleDefin
 		e.Effects = plan.Effects
 	}
 	return e.Effects != nil
-}
-
-// setRule falls back to the earlier route, which alone accepts health fields until an upgrade is finished.
-func setRule(v *visit, name string, rule *v1.RuleDefinition) (warnings []string, _ error) {
-	saved, err := v.api.SetRule(v.ctx(), name, *rule)
-	if errors.Is(err, v1.ErrConflict) && rule.Schedule == "" {
-		if earlier, err := v.api.SaveRule(v.ctx(), name, rule.HealthRuleRequest()); err == nil {
-			return earlier.Warnings, nil
-		}
-	}
-	return saved.Warnings, err
 }
 
 // newRuleName keeps a new rule from replacing another.

@@ -70,19 +70,3 @@ type RuleTestRequest struct {
 	From *Time `json:"from,omitempty" doc:"start of the period, inclusive; default: 24 hours before its end"`
 	To   *Time `json:"to,omitempty" doc:"end of the period, exclusive; default: now"`
 }
-
-// Definition returns the same fields for /api/v1/rules.
-func (r *HealthRuleRequest) Definition() RuleDefinition {
-	return RuleDefinition{
-		Condition: r.Where, Severity: r.Severity, For: r.For, Within: r.Within, Clear: r.Clear, ClearAfter: r.ClearAfter,
-		Devices: r.Devices, OnOpen: r.OnOpen, OnClear: r.OnClear,
-	}
-}
-
-// HealthRuleRequest returns the fields that /api/v1/health-rules has, which are all but the schedule.
-func (r *RuleDefinition) HealthRuleRequest() HealthRuleRequest {
-	return HealthRuleRequest{
-		Where: r.Condition, Severity: r.Severity, For: r.For, Within: r.Within, Clear: r.Clear, ClearAfter: r.ClearAfter,
-		Devices: r.Devices, OnOpen: r.OnOpen, OnClear: r.OnClear,
-	}
-}

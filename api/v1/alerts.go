@@ -9,7 +9,7 @@ import (
 // Gateway, Attributes and Groups.
 type Alert = alertapi.Alert
 
-// Anomaly is an alert as /api/v1/anomalies and the event stream return it.
+// Anomaly is an alert as devices and the event stream have it.
 type Anomaly = alertapi.Anomaly
 
 // Alarm is a problem of the cluster, with Code, Severity, Subject, Text and Runbook.

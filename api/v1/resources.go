@@ -266,13 +266,6 @@ type DeviceList struct {
 	Next    string   `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
 }
 
-// AnomalyList answers GET /api/v1/anomalies, newest first.
-type AnomalyList struct {
-	Anomalies []Anomaly `json:"anomalies" nullable:"false"`
-	Next      string    `json:"next,omitempty" doc:"cursor for the next page; absent on the last page"`
-	Warnings  []string  `json:"warnings,omitempty" doc:"why closed anomalies may be missing, such as a database outage"`
-}
-
 // QuarantineList answers GET /api/v1/quarantine, newest first.
 type QuarantineList struct {
 	Quarantine []Quarantined `json:"quarantine" nullable:"false"`

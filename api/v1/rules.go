@@ -5,12 +5,6 @@ import (
 	"strings"
 )
 
-// The kinds of rules.
-const (
-	RuleKindHealth   = "health"   // evaluated periodically, on the health of a device
-	RuleKindReadings = "readings" // evaluated as readings arrive
-)
-
 // RuleAction is what a rule does to the device: it sends a command, sets the desired state of a shadow, or both.
 type RuleAction struct {
 	Command string          `json:"command,omitempty" example:"start-compressor" doc:"name of the command to send"`
@@ -30,20 +24,6 @@ func (a *RuleAction) Summary() string {
 		parts = append(parts, strings.TrimSpace("shadow "+a.Shadow))
 	}
 	return strings.Join(parts, " and ")
-}
-
-// SavedRule answers PUT /api/v1/health-rules/{name}.
-type SavedRule struct {
-	HealthRuleRequest
-	Kind     string   `json:"kind,omitempty" enum:"health,readings" doc:"what the rule evaluates"`
-	Warnings []string `json:"warnings,omitempty" doc:"why the rule may never fire, such as a sensor that no device has reported"`
-}
-
-// BacktestRequest is the body of POST /api/v1/health-rules/backtest.
-type BacktestRequest struct {
-	HealthRuleRequest
-	From *Time `json:"from,omitempty" doc:"start of the period, inclusive; default: 24 hours before its end"`
-	To   *Time `json:"to,omitempty" doc:"end of the period, exclusive; default: now"`
 }
 
 // BacktestAlertsMax is how many alerts a Backtest lists.

@@ -64,7 +64,7 @@ func New() (*Cluster, error) {
 
 // Backend is the cluster as the server wants it.
 func (c *Cluster) Backend() api.Backend {
-	b := api.Backend{Ingest: ingest{c}, Cluster: c, Attributes: c, Quarantine: c, Events: c.Hub, Watch: c, Corrections: c}
+	b := api.Backend{Ingest: ingest{c}, Cluster: c, Attributes: c, Quarantine: c, Events: c.Hub, Watch: c, Alerts: Alerts{c}, Corrections: c}
 	SetReader(&b, c)
 	return b
 }
@@ -424,15 +424,6 @@ func (c *Cluster) Device(_ context.Context, id string) (v1.Device, error) {
 	return d, nil
 }
 
-// Anomalies fulfils api.Reader.
-func (c *Cluster) Anomalies(_ context.Context, q api.AnomalyQuery) ([]telemetry.Anomaly, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return newest(c.anomalies, q.Limit, q.Matches, func(a *telemetry.Anomaly) api.Position {
-		return api.Position{Time: a.Opened, ID: a.ID}
-	}), nil
-}
-
 // Quarantined fulfils api.Quarantine.
 func (c *Cluster) Quarantined(_ context.Context, q api.QuarantineQuery) ([]v1.Quarantined, error) {
 	c.mu.Lock()
@@ -547,7 +538,6 @@ func (c *Cluster) Everything() api.Backend {
 	b.Tokens = struct{ tokens }{}
 	b.Retention = struct{ api.Retention }{}
 	b.DeviceTags = struct{ tags }{}
-	b.Alerts = struct{ api.Alerts }{}
 	b.Migration = struct{ api.Migration }{}
 	b.Live, b.Findings = struct{ api.Meter }{}, struct{ api.Findings }{}
 	b.Scaling = struct{ api.Scaling }{}

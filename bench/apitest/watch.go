@@ -29,27 +29,27 @@ func (c *Cluster) MaintenanceUntil(device string) int64 {
 	return c.maintenance[device]
 }
 
-// Normal fulfils api.Watch.
-func (c *Cluster) Normal(_ context.Context, id string) error {
+// markNormal reports whether the anomaly exists.
+func (c *Cluster) markNormal(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a, ok := c.anomalies[id]
 	if !ok {
-		return fmt.Errorf("anomaly %q: %w", id, v1.ErrNotFound)
+		return false
 	}
 	a.Normal = true
 	if a.Closed == 0 {
 		a.Closed = max(a.Opened, time.Now().UnixMicro())
 	}
 	c.anomalies[id] = a
-	return nil
+	return true
 }
 
 // MarkNormal fulfils api.Watch. The cluster has no rules, so an undo changes nothing.
-func (c *Cluster) MarkNormal(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error) {
+func (c *Cluster) MarkNormal(_ context.Context, list []telemetry.Anomaly, undo bool) ([]bool, error) {
 	done := make([]bool, len(list))
 	for i := range list {
-		done[i] = !undo && c.Normal(ctx, list[i].ID) == nil
+		done[i] = !undo && c.markNormal(list[i].ID)
 	}
 	return done, nil
 }

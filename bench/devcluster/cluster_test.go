@@ -378,7 +378,7 @@ func hasDemo(t *testing.T, address string) bool {
 	}
 	defer cl.Close()
 	dashboard, _ := cl.Dashboard(t.Context(), "Demo")
-	rules, _ := cl.HealthRules(t.Context())
+	rules, _ := cl.Rules(t.Context())
 	device, _ := cl.Device(t.Context(), "sim-00000")
 	session, _ := cl.MQTTClient(t.Context(), "sim-00000")
 	return len(dashboard.Panels) > 0 && len(rules) == 1 && device.Attributes["site"] != "" && session.Connected

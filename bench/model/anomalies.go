@@ -51,7 +51,7 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 }
 
 func (r *run) readAnomalies(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
+	return each(cl.Alerts(ctx, client.AlertQuery{}), func(a v1.Alert) {
 		if a.Source == anomalySource || a.Source == siteAlertSource {
 			into.add(anomalyKey(anomalyKind, a.DeviceID, int64(a.Opened)), present)
 		}

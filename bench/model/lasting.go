@@ -66,7 +66,8 @@ func (r *run) startTanks(ctx context.Context) error {
 		return nil
 	}
 	err := r.call(ctx, func(ctx context.Context, cl *client.Client) error {
-		return cl.PutHealthRule(ctx, tankRule, v1.HealthRuleRequest{Where: tankPrefix + "_level <= 0", Within: "72h"})
+		_, err := cl.SetRule(ctx, tankRule, v1.RuleDefinition{Condition: tankPrefix + "_level <= 0", Within: "72h"})
+		return err
 	})
 	if err != nil {
 		return err
@@ -132,7 +133,7 @@ func (r *run) publishTanks(ctx context.Context, messages []message) error {
 }
 
 func (r *run) readTankAlerts(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
+	return each(cl.Alerts(ctx, client.AlertQuery{}), func(a v1.Alert) {
 		if !strings.HasPrefix(a.Sensor, tankPrefix) || r.postgres && a.Closed != nil { // a database keeps the alerts of abandoned histories
 			return
 		}

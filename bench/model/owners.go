@@ -94,7 +94,7 @@ func (r *run) finishCoolers(ctx context.Context) error {
 				got = append(got, fmt.Sprintf("%s %v", g.Spec, g.Owners))
 			}
 		}
-		err = each(cl.Anomalies(ctx, client.ListQuery{}), func(a v1.Anomaly) {
+		err = each(cl.Alerts(ctx, client.AlertQuery{}), func(a v1.Alert) {
 			if a.Sensor == coolerSensor || a.Sensor == secondRoom {
 				got = append(got, fmt.Sprintf("%s %s closed=%t reason=%s", a.Sensor, a.Rule, a.Closed != nil, a.EndReason))
 			}

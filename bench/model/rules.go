@@ -31,7 +31,7 @@ func (w *writer) saveRule(ctx context.Context) error {
 	}
 	err := w.call(ctx, func(ctx context.Context, cl *client.Client) error {
 		// This rule never fires. It puts the trends of all devices into snapshots, backups, digests and handovers.
-		if err := cl.PutHealthRule(ctx, "forecast", v1.HealthRuleRequest{Where: "v > 1e300", Within: "1m"}); err != nil {
+		if _, err := cl.SetRule(ctx, "forecast", v1.RuleDefinition{Condition: "v > 1e300", Within: "1m"}); err != nil {
 			return err
 		}
 		if !w.plan.Previous { // the same for the windows of changes, backlogs, schedules and the ages of inputs
@@ -40,19 +40,15 @@ func (w *writer) saveRule(ctx context.Context) error {
 				return err
 			}
 		}
-		// This rule fires, but must withhold its actions. The model would report their shadow field as unexpected.
-		action := &v1.RuleAction{Desired: []byte(`{"withheld":"no"}`)}
-		if err := cl.PutHealthRule(ctx, "exact", v1.HealthRuleRequest{Where: taggedSensor + " > 0", OnOpen: action, OnClear: action}); err != nil {
-			return err
-		}
-		return cl.PutHealthRule(ctx, ruleName, v1.HealthRuleRequest{Where: ruleCondition})
+		_, err := cl.SetRule(ctx, ruleName, v1.RuleDefinition{Condition: ruleCondition})
+		return err
 	})
 	w.hasRule = err == nil
 	return err
 }
 
 func (r *run) readRuleAlerts(ctx context.Context, cl *client.Client, into observed) error {
-	return each(cl.Anomalies(ctx, client.ListQuery{Open: new(true)}), func(a v1.Anomaly) {
+	return each(cl.Alerts(ctx, client.AlertQuery{Open: new(true)}), func(a v1.Alert) {
 		if a.Rule == ruleName {
 			into.add(key{ruleKind, a.DeviceID, ruleName}, present)
 		}

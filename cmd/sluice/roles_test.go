@@ -38,7 +38,7 @@ var asked = map[string]string{
 	"audit list": "", "audit export": "", "audit verify": "", "audit limits": "",
 	"status": "", "nodes list": "", "nodes evict": "n1", "shards list": "", "shards accept-loss": "1",
 	"device list": "", "device show": "d", "device latest": "", "device attributes get": "d", "device attributes set": "d a=b",
-	"device register": "d --token", "device credentials": "d", "device revoke": "d c", "device disable": "d", "device enable": "d", "device delete": "d", "device deleted": "",
+	"device register": "d --token", "device credentials": "d", "device revoke": "d c", "device delete": "d", "device deleted": "",
 	"device timeline": "d --sensor t", "device delete-readings": "wrong --sensor t --from @0 --to now --confirm",
 	"shadow get": "d", "shadow update": "d --desired {}", "shadow delete": "d", "shadow list": "d",
 	"retention list": "", "retention set": "--keep 1d", "retention delete": "", "retention resume": "", "database move": "--status",
@@ -63,18 +63,17 @@ var asked = map[string]string{
 	"dashboard delete":    "d",
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
-	"anomalies rule list": "", "anomalies rule set": "r battery<1", "anomalies rule delete": "r", "anomalies rule test": "t>1",
 	"rule list": "", "rule show": "r", "rule set": "r t>1", "rule delete": "r", "rule test": "t>1",
 	"alert list": "", "alert show": "1", "alert summary": "", "alert ack": "1",
 	"device import": "-", // it needs a CSV file, then does what register does
-	"query":         "d", "anomalies list": "", "anomalies maintenance": "d --clear", "anomalies normal": "1", "anomalies target": "2", "anomalies range": "t --clear",
+	"query":         "d", "anomalies maintenance": "d --clear", "anomalies target": "2", "anomalies range": "t --clear",
 	"anomalies min-change": "t 1", "sensor list": "", "sensor suggest": "", "peers list": "", "peers set": "p --sensors t", "peers delete": "p",
 	"feed sink list": "", "feed sink delete": "s", "feed sink set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
 	"feed source list": "", "feed source delete": "s", "feed source set": "s --kafka 127.0.0.1:1 --topic t --no-wait",
 	"mapping list": "", "mapping show": "m", "mapping set": "--ready zigbee2mqtt", "mapping delete": "m",
 	"policy list": "", "policy show": "p", "policy set": "p FILE", "policy delete": "p", "policy test": "d publish t", "policy refusals": "",
 	"policy import":   "-", // it needs a policy of AWS, then does what put does
-	"aws import":      "-", // it needs lists of AWS, then does what device import, attributes set and policy put do
+	"aws import":      "-", // it needs lists of AWS, then does what device import, attributes set and policy set do
 	"quarantine list": "", "quarantine replay": "1", "quarantine drop": "1",
 	"template list": "", "template show": "t", "template set": "t FILE", "template delete": "t",
 	"firmware key add": "FILE", "firmware key list": "", "firmware key delete": "k", "firmware upload": "m 1 FILE --signature AA==",
@@ -84,7 +83,7 @@ var asked = map[string]string{
 	"gateway create": "s --devices d", "gateway code": "s", "gateway list": "", "gateway show": "s", "gateway set": "s --devices d", "gateway delete": "s",
 	"gateway config get": "s", "gateway config set": "-", "gateway config retry": "-", "gateway config delete": "-", // they need a site, then update its shadow
 	"claim create": "t", "claim list": "", "claim revoke": "c",
-	"notify list": "", "notify test": "r", "notify delete": "r", "notify silence add": "--device d --for 1h", "notify silence list": "", "notify silence delete": "s", "anomalies ack": "1",
+	"notify list": "", "notify test": "r", "notify delete": "r", "notify silence add": "--device d --for 1h", "notify silence list": "", "notify silence delete": "s",
 	"notify set mail": "r --smtp 127.0.0.1:25 --from a@b --to c@d", "notify set slack": "r", "notify set alertmanager": "r", "notify set webhook": "r",
 	"ca list": "", "ca add": "FILE --name f --device {serial}", "ca revoked": "f FILE", "ca delete": "f", "ca test": "FILE", "clients refusals": "",
 	"clients list": "", "clients show": "c", "clients disconnect": "c", "retained list": "", "retained delete": "a --confirm",

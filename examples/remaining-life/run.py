@@ -122,14 +122,14 @@ def run(sluice: Sluice, client: Client, directory: Path, work: Path) -> dict[str
     sluice("group", "add", "in-service", *engines)
     sluice("model", "assign", "life", "--group", "in-service")
     condition, clear = f"life.cycles < {ALERT_BELOW}", f"life.cycles > {2 * ALERT_BELOW}"
-    sluice("anomalies", "rule", "set", "overhaul-due", condition, "--clear", clear, "--severity", "80")
+    sluice("rule", "set", "overhaul-due", condition, "--clear", clear, "--severity", "80")
     client.write(readings("engine", running), backfill="notify")
     predicted = await_predictions(client, engines)
 
     exported = export(sluice, "in-service", features)
     last = np.array([exported[engine][-1] for engine in engines], dtype=np.float32)
     truth = np.minimum(left, LIFE_MAX)
-    anomalies = client.items("anomalies", "anomalies", {"open": "true"})
+    anomalies = client.items("alerts", "alerts", {"open": "true"})
     alerted = np.isin(engines, [a["device_id"] for a in anomalies if a.get("rule") == "overhaul-due"])
     return {
         "engines": len(engines),

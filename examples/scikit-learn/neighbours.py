@@ -162,7 +162,7 @@ def run(client: sluice.Client, source: str, where: str | None, least: int, inter
     # What an earlier run has left open is taken over, or it would never end.
     left_open = {
         a["device_id"]: {field: a[field] for field in ("source", "device_id", "sensor", "opened", "severity")}
-        for a in client.items("anomalies", "anomalies", {"source": source, "open": "true"})
+        for a in client.items("alerts", "alerts", {"source": source, "open": "true"})
     }
     watches: dict[str, Watch] = {}
     log.info("a device is scored once it has sent %d messages", least)

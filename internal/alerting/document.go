@@ -20,7 +20,7 @@ func AlertOf(stored *telemetry.Anomaly) alertapi.Alert {
 	return doc
 }
 
-// AnomalyOf returns the part of the document that /api/v1/anomalies has.
+// AnomalyOf returns the part of the document that the event stream has.
 func AnomalyOf(a *telemetry.Anomaly) alertapi.Anomaly {
 	shares, detail, threshold := anomalies.Explain(a)
 	w := alertapi.Anomaly{

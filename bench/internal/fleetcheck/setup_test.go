@@ -24,7 +24,7 @@ xargs "$BINARY" device retire --reason sold < retired
 sluice job create service --where 'attributes.model = "pump"' --document '{"operation":"service"}' --rate 60
 sluice gateway create plant --devices 'plant-*'
 sluice notify set slack night-shift --to https://hooks.slack.com/services/KEY
-sluice anomalies rule set tamper 'tamper > 0'
+sluice rule set tamper 'tamper > 0'
 sluice group add training freezer-1
 sluice model train cold --group training --from 2026-01-22 --to 2026-01-24
 sluice group add scored sim-00000

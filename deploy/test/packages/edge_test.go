@@ -29,7 +29,7 @@ func TestEdgePackage(t *testing.T) {
 	m.sh(t, "apt-get install -y /root/edge.deb; systemctl is-active sluice-edge; sluice-edge check")
 	m.refuses(t, "su nobody -s /bin/cat /etc/sluice-edge/edge.yaml", "Permission denied")
 	m.sh(t, cluster)
-	m.sh(t, "sluice edge create plant --devices 'pump-*' | grep -o 'sluice-edge enroll .*' | sh -e")
+	m.sh(t, "sluice gateway create plant --devices 'pump-*' | grep -o 'sluice-edge enroll .*' | sh -e")
 	m.until(t, connected)
 	first := m.sh(t, pid)
 	edgeIsConfined(t, m, first)

@@ -161,7 +161,7 @@ check('what is not there says so', async () => {
 });
 
 check('an alert shows a reading in its plot among peers, and takes an operator\'s word', async () => {
-	const page = await open('/anomalies?source=sluice&device=oven-0', {role: 'operator'});
+	const page = await open('/alerts?state=all&order=time&source=sluice&device=oven-0', {role: 'operator'});
 	await go(page, () => page.getByRole('link', {name: /spike of heat/}).first().press('Enter'));
 	await caption(page, /to 20\d.* [1-9] outside the band/);
 	await sees(page, /4 in model ov-2, \d with an open alert/);
@@ -175,14 +175,14 @@ check('an alert shows a reading in its plot among peers, and takes an operator\'
 });
 
 check('findings of other programs are alerts, also on a phone', async () => {
-	const page = await open('/anomalies', {role: 'viewer'});
+	const page = await open('/alerts?state=all&order=time', {role: 'viewer'});
 	await page.getByRole('row', {name: /unlike its history of power.*oven-1.*by forest/}).waitFor();
 	assert.equal(await page.locator('main form[method=post], [type=checkbox]').count(), 0);
 	await go(page, () => page.getByRole('link', {name: /spike of heat/}).first().click());
 	await caption(page, 'readings');
 	assert.equal(await page.locator('main form[method=post]').count(), 0);
 
-	const phone = await open('/anomalies?source=forest', {role: 'operator', phone: true, dark: true});
+	const phone = await open('/alerts?state=all&order=time&source=forest', {role: 'operator', phone: true, dark: true});
 	await go(phone, () => phone.getByRole('row', {name: /odd:1@x/}).getByRole('link').first().click());
 	await caption(phone, '60 readings');
 	await sees(phone.locator('#incident'), markup);

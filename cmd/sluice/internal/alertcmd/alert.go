@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,11 +19,13 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // AlertCmd is the command "sluice alert".
 type AlertCmd struct {
-	List    listCmd    `cmd:"" role:"viewer" default:"withargs" help:"List open and closed alerts."`
+	List    listCmd    `cmd:"" role:"viewer" default:"withargs" help:"List open and closed alerts, or follow them."`
 	Show    showCmd    `cmd:"" role:"viewer" help:"Print all fields of an alert as JSON."`
 	Summary summaryCmd `cmd:"" role:"viewer" help:"Count the open alerts by severity and rule."`
 	Ack     ackCmd     `cmd:"" role:"operator" help:"Acknowledge alerts, which stops their notifications until they close."`
@@ -35,23 +38,29 @@ type Filter struct {
 	Rule           string   `placeholder:"NAME" help:"Filter by rule."`
 	Sensor         string   `placeholder:"NAME" help:"Filter by sensor."`
 	Kind           string   `placeholder:"KIND" help:"Filter by kind: detector, rule, model, gateway or external."`
+	Source         string   `placeholder:"NAME" help:"Filter by the program that reported the alert; sluice selects the cluster's own."`
 	Severity       string   `placeholder:"LEVEL" help:"Minimum severity: notice, warning, critical, or a number up to 100."`
 	Attribute      []string `placeholder:"KEY=VALUE" sep:"none" help:"Filter by an attribute of the device when the alert opened; repeatable."`
 	Group          string   `placeholder:"NAME" help:"Filter by a group of the device when the alert opened."`
 	Unacknowledged bool     `help:"Omit acknowledged alerts."`
 	From           string   `placeholder:"TIME" help:"Omit alerts that closed before this time: RFC 3339, a date, or 2h for two hours ago."`
+	OpenedFrom     string   `placeholder:"TIME" help:"Omit alerts that opened before this time."`
 	To             string   `placeholder:"TIME" help:"Omit alerts that opened at or after this time."`
 }
 
 func (f *Filter) query() (q client.AlertQuery, err error) {
 	q = client.AlertQuery{
 		Device: f.Device, Rule: f.Rule, Sensor: f.Sensor, Kind: f.Kind, Severity: f.Severity, Attributes: f.Attribute, Group: f.Group,
+		Source: f.Source,
 	}
 	if f.Unacknowledged {
 		q.Acknowledged = new(false)
 	}
 	now := time.Now()
 	if q.From, err = flagvalue.Time("from", f.From, now); err != nil {
+		return q, err
+	}
+	if q.OpenedFrom, err = flagvalue.Time("opened-from", f.OpenedFrom, now); err != nil {
 		return q, err
 	}
 	q.To, err = flagvalue.Time("to", f.To, now)
@@ -61,19 +70,25 @@ func (f *Filter) query() (q client.AlertQuery, err error) {
 type listCmd struct {
 	connect.APIFlags
 	Filter
-	Open  bool `help:"Show only open alerts, most severe first."`
-	Limit int  `default:"100" help:"Maximum number of alerts; 0 for all."`
-	JSON  bool `name:"json" help:"Print JSON, one alert per line."`
+	Open   bool `help:"Show only open alerts, most severe first."`
+	Newest bool `help:"List the newest alerts first, also with --open."`
+	Follow bool `short:"f" help:"Stream alerts as they open, worsen and close, until Ctrl-C."`
+	Limit  int  `default:"100" help:"Maximum number of alerts; 0 for all."`
+	JSON   bool `name:"json" help:"Print JSON, one alert per line."`
 }
 
 // Run prints an incomplete history as far as it is known, and then fails.
 func (c *listCmd) Run(ctx context.Context) error {
+	if c.Follow {
+		return c.follow(ctx)
+	}
 	q, err := c.query()
 	if err != nil {
 		return err
 	}
 	if c.Open {
-		q.Open, q.BySeverity = &c.Open, true
+		q.Open = &c.Open
+		q.BySeverity = !c.Newest
 	}
 	if c.Limit > 0 {
 		q.Page = min(c.Limit+1, v1.ReadingsLimitMax)
@@ -118,6 +133,12 @@ func row(a *v1.Alert) []string {
 	if a.Past {
 		name += " (past)"
 	}
+	if a.Kind == telemetry.AlertExternal {
+		name = "[" + a.Source + "] " + name
+	}
+	if reading := describeReading(&a.Anomaly); reading != "" {
+		detail += ": " + reading
+	}
 	if why := a.EndReason.Withdrawal(); why != "" {
 		detail += " (not recovered: " + why + ")"
 	}
@@ -128,6 +149,19 @@ func row(a *v1.Alert) []string {
 		a.Opened.Time().Format(time.RFC3339), closed, fmt.Sprintf("%s %.0f", a.Grade, float64(a.Severity)), a.DeviceID, string(a.Kind),
 		output.Printable(name), a.ID, output.Printable(acknowledged), output.Printable(detail),
 	}
+}
+
+// describeReading returns the value of an anomaly and its expected band. It is empty for a rule, whose detail has the value.
+func describeReading(a *v1.Anomaly) string {
+	switch {
+	case a.Rule != "" || a.Sensor == "" || math.IsNaN(float64(a.Value)):
+		return ""
+	case a.Low < a.High:
+		return fmt.Sprintf("%s, expected %s to %s", view.Brief(a.Value), view.Brief(a.Low), view.Brief(a.High))
+	case !math.IsNaN(float64(a.Expected)):
+		return fmt.Sprintf("%s, expected %s", view.Brief(a.Value), view.Brief(a.Expected))
+	}
+	return view.Brief(a.Value)
 }
 
 type showCmd struct {
@@ -207,9 +241,23 @@ func (c *ackCmd) Run(ctx context.Context) error {
 			state = "no longer acknowledged"
 		}
 		_, err = fmt.Fprintf(output.Stdout, "alerts %s: %d\n", state, result.Alerts)
+		if !c.Undo {
+			nameAcknowledgers(ctx, cl, c.ID)
+		}
 		if len(result.Unknown) > 0 {
 			return fmt.Errorf("alerts %q do not exist or closed too long ago: sluice alert list --open shows the ids", result.Unknown)
 		}
 		return err
 	})
+}
+
+// nameAcknowledgers prints the users who have acknowledged the first few alerts, because another user may have been first.
+// An alert that cannot be read is skipped.
+func nameAcknowledgers(ctx context.Context, cl *client.Client, ids []string) {
+	for _, id := range ids[:min(len(ids), output.NamedMax)] {
+		if a, err := cl.Alert(ctx, id); err == nil && a.Acknowledged != nil {
+			ack := a.Acknowledged
+			fmt.Fprintf(output.Stderr, "%s acknowledged by %s at %s\n", id, output.Printable(ack.By), ack.Time.Time().Format(time.RFC3339))
+		}
+	}
 }

@@ -16,7 +16,7 @@ type normalCmd struct {
 	connect.APIFlags
 	Filter
 	ID   []string `arg:"" optional:"" help:"Alert ids."`
-	All  bool     `help:"Select all open alerts that match the filters; only anomalies of the detector, unless --kind or --rule is given."`
+	All  bool     `help:"Select all open alerts that match the filters; only anomalies of the detector, unless --kind, --rule or --source is given."`
 	Undo bool     `help:"Unmute the rules of these alerts, which then alert again."`
 }
 

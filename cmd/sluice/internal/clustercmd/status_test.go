@@ -43,7 +43,7 @@ func TestStatusIsReadable(t *testing.T) {
 	large := statusOf(9, 256)
 	sick := statusOf(9, 256)
 	sick.ZoneSafe = false
-	sick.AlarmDetails = []alarm.Alarm{{Code: "disk_filling", Severity: "warning", Subject: "node/n3", Text: "disk of n3 is 84 % full", Runbook: "docs/alarms.md"}}
+	sick.AlarmDetails = []alarm.Alarm{{Code: "disk", Severity: "warning", Subject: "node/n3", Text: "disk of n3 is 84 % full", Runbook: "runbook"}}
 	sick.Nodes[3].State, sick.Nodes[5].State = v1.NodeDead, v1.NodeDraining
 	sick.Shards[17].Leader = ""
 	for i := range sick.Shards[17].Replicas {

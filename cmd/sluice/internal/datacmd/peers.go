@@ -43,7 +43,7 @@ func (c *peersSetCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
 		err := cl.SetPeers(ctx, c.Name, v1.PeerComparison{Sensors: c.Sensors, Where: string(c.Where), By: c.By, Step: c.Step, Counter: c.Counter, MinPercent: c.MinPercent})
 		if err == nil {
-			fmt.Fprintf(output.Stdout, "comparison %s is set; see sluice peers list, and sluice anomalies --source %s%[1]s\n", c.Name, peers.SourcePrefix)
+			fmt.Fprintf(output.Stdout, "comparison %s is set; see sluice peers list, and sluice alert list --source %s%[1]s\n", c.Name, peers.SourcePrefix)
 		}
 		return err
 	})

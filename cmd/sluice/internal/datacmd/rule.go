@@ -263,6 +263,6 @@ func (c *ruleTestCmd) Run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		return c.Test.print(&result, "alerts")
+		return c.Test.print(&result)
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 type maintenanceCmd struct {
@@ -71,26 +70,6 @@ func (c *maintenanceCmd) until(now time.Time) (time.Time, error) {
 		return now, fmt.Errorf("maintenance end time %s is in the past: specify a later time, or --clear to end maintenance", until.UTC().Format(time.RFC3339))
 	}
 	return until, nil
-}
-
-type normalCmd struct {
-	connect.APIFlags
-	ID string `arg:"" help:"Anomaly id, as shown by sluice anomalies --json."`
-}
-
-func (c *normalCmd) Run(ctx context.Context) error {
-	return c.With(func(cl *client.Client) error {
-		err := cl.Normal(ctx, c.ID)
-		if errors.Is(err, v1.ErrNotFound) {
-			return fmt.Errorf("anomaly %q not found: sluice anomalies --json lists the ids (such as 7-4711-0); only the latest 10,000 per shard accept feedback", c.ID)
-		}
-		if err == nil && telemetry.SourceOf(c.ID) != "" {
-			fmt.Fprintf(output.Stdout, "%s is closed and marked as normal\n", c.ID)
-		} else if err == nil {
-			fmt.Fprintf(output.Stdout, "%s is closed; a lasting level is accepted, and other events of this size are expected from now on\n", c.ID)
-		}
-		return err
-	})
 }
 
 type targetCmd struct {

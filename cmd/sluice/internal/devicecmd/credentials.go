@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -183,37 +182,4 @@ func (c *revokeCmd) Run(ctx context.Context) error {
 		_, err := fmt.Fprintln(output.Stdout, "revoked")
 		return err
 	})
-}
-
-// devicesFlag is for what is done with one device after the other.
-type devicesFlag struct {
-	connect.APIFlags
-	IDs []string `arg:"" name:"id" help:"Device ids."`
-}
-
-func (c *devicesFlag) each(ctx context.Context, done string, do func(*client.Client, context.Context, string) error) error {
-	return c.With(func(cl *client.Client) error {
-		for _, id := range slices.Compact(c.IDs) {
-			if err := do(cl, ctx, id); err != nil {
-				return fmt.Errorf("%s: %w", id, err)
-			}
-			fmt.Fprintf(output.Stdout, "%s %s\n", id, done)
-		}
-		return nil
-	})
-}
-
-type (
-	enableCmd  struct{ devicesFlag }
-	disableCmd struct{ devicesFlag }
-)
-
-// Run implements kong.
-func (c *enableCmd) Run(ctx context.Context) error {
-	return c.each(ctx, "is enabled", (*client.Client).EnableDevice)
-}
-
-// Run implements kong.
-func (c *disableCmd) Run(ctx context.Context) error {
-	return c.each(ctx, "is disabled", (*client.Client).DisableDevice)
 }

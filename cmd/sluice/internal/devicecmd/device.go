@@ -25,17 +25,15 @@ type DeviceCmd struct {
 	Attributes deviceAttributesCmd `cmd:"" help:"Read and change the attributes of a device."`
 	Health     deviceHealthCmd     `cmd:"" role:"viewer" help:"Show state, groups, reporting rate, battery and signal of devices, with their trends."`
 
-	Suspend  suspendCmd  `cmd:"" role:"operator" help:"Suspend devices: block logins, suppress anomalies, and hold commands and jobs."`
+	Suspend  suspendCmd  `cmd:"" role:"operator" instead:"disable" help:"Suspend devices: block logins, suppress anomalies, and hold commands and jobs."`
 	Retire   retireCmd   `cmd:"" role:"operator" help:"Retire devices: no logins, anomalies, commands or jobs. Readings are kept."`
-	Activate activateCmd `cmd:"" role:"operator" help:"Put suspended, disabled or retired devices back into service."`
+	Activate activateCmd `cmd:"" role:"operator" instead:"enable" help:"Put suspended or retired devices back into service."`
 
 	Register    registerCmd          `cmd:"" role:"operator" instead:"add,create,new" help:"Add a device or a credential: a token, certificate or password."`
 	Connect     connectCmd           `cmd:"" role:"viewer" help:"Show the address, CA and topic for a device, with examples to paste."`
 	Import      deviceImportCmd      `cmd:"" role:"operator" help:"Register devices from a CSV file, or the users of Mosquitto or EMQX."`
 	Credentials deviceCredentialsCmd `cmd:"" role:"operator" help:"List device credentials."`
 	Revoke      revokeCmd            `cmd:"" role:"operator" help:"Permanently revoke a device credential."`
-	Disable     disableCmd           `cmd:"" role:"operator" help:"Block devices from logging in until they are enabled."`
-	Enable      enableCmd            `cmd:"" role:"operator" help:"Allow disabled devices to log in again."`
 	Logins      loginsCmd            `cmd:"" role:"admin" help:"Show or change whether MQTT clients must authenticate."`
 	Delete      deleteCmd            `cmd:"" role:"operator" help:"Delete devices, optionally with all their data."`
 	Deleted     deletedCmd           `cmd:"" role:"operator" help:"List devices deleted with their data, and the stores that still hold their rows."`

@@ -27,8 +27,8 @@ type deviceLatestCmd struct {
 	Include string   `placeholder:"text" help:"Also print text states in JSON and CSV. Tables always show them."`
 	listing.FormatFlag
 
-	include                  telemetry.Quality
-	textNoted, overflowNoted bool
+	include   telemetry.Quality
+	textNoted bool
 }
 
 func (c *deviceLatestCmd) Run(ctx context.Context) error {
@@ -96,11 +96,10 @@ func (c *deviceLatestCmd) print(ctx context.Context, cl *client.Client, w io.Wri
 	return nil
 }
 
-// shows reports whether a reading is printed. It explains the first omitted text state and the first overflow.
+// shows reports whether a reading is printed. It explains the first omitted text state.
 func (c *deviceLatestCmd) shows(r *v1.DeviceReading) bool {
 	shown := r.Text == nil || c.include != 0 || c.Selected() == "table"
-	switch {
-	case !shown && !c.textNoted:
+	if !shown && !c.textNoted {
 		c.textNoted = true
 		fmt.Fprintf(output.Stderr, "text states, such as %q of %s, are omitted: use --include text\n", r.Sensor, r.DeviceID)
 	}

@@ -47,7 +47,7 @@ func (c *deviceImportCmd) importUsers(ctx context.Context, format userfile.Forma
 			return fmt.Errorf("nothing imported: %d of %d users cannot be imported: correct them, or skip them with --leave-out", skipped, len(users))
 		}
 		if len(absent) > 0 {
-			fmt.Fprintf(output.Stderr, "%d users of earlier imports are not in this file and keep their passwords, such as %s: block them with sluice device disable\n", len(absent), absent[0])
+			fmt.Fprintf(output.Stderr, "%d users of earlier imports are not in this file and keep their passwords, such as %s: block them with sluice device suspend\n", len(absent), absent[0])
 		}
 		if c.DryRun {
 			fmt.Fprintf(output.Stdout, "dry run: %d users would be imported, %d left out\n", len(valid), skipped)
@@ -61,7 +61,7 @@ func (c *deviceImportCmd) importUsers(ctx context.Context, format userfile.Forma
 	})
 }
 
-// compareUsers marks the users that conflict with an account. It returns the imported accounts that the file lacks.
+// compareUsers marks the users that conflict with an account. It returns the imported accounts that the file lacks, and that can log in.
 func compareUsers(ctx context.Context, cl *client.Client, users []userfile.User) (absent []string, err error) {
 	byName := make(map[string]*userfile.User, len(users))
 	for i := range users {
@@ -79,7 +79,17 @@ func compareUsers(ctx context.Context, cl *client.Client, users []userfile.User)
 			u.Problem = conflict(&account)
 		}
 	}
-	return absent, nil
+	if len(absent) == 0 {
+		return nil, nil
+	}
+	blocked := map[string]bool{}
+	for d, err := range cl.FleetHealth(ctx, `state in ("suspended", "retired")`) {
+		if err != nil {
+			return nil, err
+		}
+		blocked[d.ID] = true
+	}
+	return slices.DeleteFunc(absent, func(id string) bool { return blocked[id] }), nil
 }
 
 func isImported(c v1.Credential) bool {

@@ -56,9 +56,9 @@ type Commands struct {
 	Trace      datacmd.TraceCmd      `cmd:"" role:"viewer" help:"Trace messages, and explain why data is missing."`
 	Sensor     datacmd.SensorCmd     `cmd:"" help:"List sensors, and suggest their types and intervals."`
 	Rule       datacmd.RuleCmd       `cmd:"" help:"Manage alert rules."`
-	Alert      alertcmd.AlertCmd     `cmd:"" help:"List, count and acknowledge alerts."`
+	Alert      alertcmd.AlertCmd     `cmd:"" help:"List, follow and acknowledge alerts."`
 	Notify     notifycmd.NotifyCmd   `cmd:"" help:"Send alerts to mail, Slack, Alertmanager and webhooks."`
-	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"Follow anomalies and tune their detection."`
+	Anomalies  datacmd.AnomaliesCmd  `cmd:"" help:"Tune the detection of anomalies."`
 	Detect     datacmd.DetectCmd     `cmd:"" help:"Find anomalies in a file, without a cluster."`
 	Forecast   datacmd.ForecastCmd   `cmd:"" role:"viewer" help:"Forecast a device or a file; estimate time to a threshold."`
 	Peers      datacmd.PeersCmd      `cmd:"" help:"Compare devices that should behave alike."`

@@ -95,9 +95,9 @@ var Examples = cmdline.Examples{
 	"trace": {
 		`sluice trace pump-7 --from -10m`,
 	},
-	"anomalies list": {
-		`sluice anomalies list --device pump-7 --from -7d`,
-		`sluice anomalies list --follow`,
+	"alert list": {
+		`sluice alert list --device pump-7 --from -7d`,
+		`sluice alert list --follow`,
 	},
 	"anomalies maintenance": {
 		`sluice anomalies maintenance pump-7 --for 2h`,

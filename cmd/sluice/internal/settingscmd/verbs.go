@@ -22,7 +22,7 @@ var routes = map[string]struct {
 	"policy":   {(*client.Client).Policy, (*client.Client).RemovePolicy, "%s removed\n"},
 	"template": {(*client.Client).Template, (*client.Client).RemoveTemplate, "%s removed\n"},
 	"ca":       {nil, (*client.Client).RemoveDeviceAuthority, "%s removed\n"},
-	"rule":     {nil, (*client.Client).RemoveHealthRule, "rule %s removed\n"},
+	"rule":     {nil, (*client.Client).RemoveRule, "rule %s removed\n"},
 	"receiver": {nil, (*client.Client).RemoveReceiver, "receiver %s removed\n"},
 	"peers":    {nil, (*client.Client).DeletePeers, "comparison %s is deleted\n"},
 	"sink":     {nil, deleteConnector(v1.ConnectorSink), "sink %s deleted\n"},

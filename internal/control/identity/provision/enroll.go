@@ -36,9 +36,14 @@ func (s *Service) enroll(ctx context.Context, who Caller, c *Claim, d *Device, o
 	} else {
 		change.Do, change.Credential.Note = credentials.Enroll, "authority "+who.Authority
 	}
+	barred, err := s.isOutOfService(ctx, d.ID)
 	switch {
-	case a.State != credentials.Enabled:
-		return denied("device %s is %s: re-enable it with sluice device enable or sluice device register", d.ID, a.State)
+	case err != nil:
+		return err
+	case a.State == credentials.Deleted:
+		return denied("device %s is deleted: add it again with sluice device register", d.ID)
+	case barred:
+		return denied("device %s is suspended or retired: put it back into service with sluice device activate", d.ID)
 	case s.siteLife(d.ID) > 0:
 		return denied("%s is an edge site: enroll its gateway with sluice gateway code", d.ID)
 	case known:

@@ -24,6 +24,7 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -37,6 +38,7 @@ type Config struct {
 type Shards interface {
 	devices.Shards
 	Once(ctx context.Context, id telemetry.ShardID, number device.ID, request []byte) ([]byte, error)
+	Devices(context.Context, machine.DeviceQuery) ([]machine.Device, error)
 	Attributes(ctx context.Context, id string) (attributes.Attributes, error)
 	PutAttributes(ctx context.Context, number device.ID, p attributes.Put) (attributes.Result, error)
 }

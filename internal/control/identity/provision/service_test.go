@@ -25,6 +25,7 @@ import (
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -96,6 +97,16 @@ func (s *shards) Attributes(_ context.Context, id string) (a attributes.Attribut
 		return a, err
 	}
 	return a, json.Unmarshal(b, &a)
+}
+
+// Devices returns the device of a query if its account is disabled, which is the only way out of service here.
+func (s *shards) Devices(_ context.Context, q machine.DeviceQuery) ([]machine.Device, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if state, _ := s.accounts.StateOf(q.IDs[0]); state == credentials.Disabled {
+		return []machine.Device{{ID: q.IDs[0]}}, nil
+	}
+	return nil, nil
 }
 
 func (s *shards) PutAttributes(_ context.Context, number device.ID, p attributes.Put) (attributes.Result, error) {

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"log/slog"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/sluice-iot/sluice/api"
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+func TestAlertsAreListedWithTheirReadings(t *testing.T) {
+	cluster, err := apitest.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	for _, a := range []telemetry.Anomaly{
+		{ID: "0-1-0", Device: "oven", Sensor: "t", Cause: "spike", Opened: 1e6, Severity: 90, Value: 250, Expected: 20, Low: 19, High: 21},
+		{ID: "0-2-0", Device: "pump", Sensor: "t", Cause: "spike", Opened: 5e6, Severity: 60},
+	} {
+		cluster.AddAnomaly(v1.EventOpened, a)
+	}
+	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{}, cluster.Backend())
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := httptest.NewServer(srv.Handler())
+	t.Cleanup(web.Close)
+	t.Setenv("SLUICE_API", web.URL)
+
+	wantOutput(t, "alert list --from @3", 0, "t: 250, expected 19 to 21", "pump")
+	wantOutput(t, "alert list --opened-from @3", 0, "!oven", "pump")
+	wantOutput(t, "alert list --open --limit 1", 0, "oven", "!pump")
+	wantOutput(t, "alert list --open --newest --limit 1", 0, "!oven", "pump")
+	wantOutput(t, "alert list --source sluice", 0, "oven", "pump")
+	wantOutput(t, "alert list --source forest", 0, "!oven", "!pump")
+	wantOutput(t, "alert ack 0-1-0", 0, "alerts acknowledged: 1", "0-1-0 acknowledged by anonymous at ")
+}
