@@ -31,7 +31,8 @@ func (f Fields) Text(text string, known []string, replace func(secret string) st
 	return Text(text, known, replace)
 }
 
-// Value is the function Value with all texts and numbers below these names. A secret number becomes the text that number returns.
+// Value replaces the secrets of a decoded JSON value in place, including all texts and numbers below these names.
+// A secret number becomes the text that number returns.
 func (f Fields) Value(value any, replace, number func(secret string) string) any {
 	return f.walk(value, "", false, func(key string, declared bool, leaf any) any {
 		switch v := leaf.(type) {

@@ -6,7 +6,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
-// DeclaredSecrets is Secrets with further names that denote a secret.
+// DeclaredSecrets returns the values of a template that only administrators may read: the URL of the hook, any part of which can
+// be a key, and constants below a name that denotes a secret or is among fields. An unreadable template is secret as a whole.
 func DeclaredSecrets(text string, fields redact.Fields) []string {
 	root, err := decode(text)
 	if body, ok := root["templateBody"].(string); ok {
