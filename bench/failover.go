@@ -149,7 +149,10 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 		fmt.Fprintf(cfg.Progress, "kill %d of %d: %s led %d shards, acknowledgements resumed after %.0f ms (median), %.0f ms (max); process exited after %.0f ms, other clients waited %.0f ms (median), %.0f ms (max); disk page write %.0f ms, scheduling delay %.0f ms\n", k+1, cfg.Kills, kill.Node, kill.Led, kill.P50, kill.Max, kill.Dying, kill.Others, kill.HungFor, kill.Sync, kill.Late)
 	}
 	out.LoadAfter = LoadAverage()
-	out.Affected, out.Led, out.Connected, out.Others = GapsOf(slices.Concat(all.led, all.connected)), GapsOf(all.led), GapsOf(all.connected), GapsOf(all.others)
+	out.Affected = GapsOf(slices.Concat(all.led, all.connected))
+	out.Led = GapsOf(all.led)
+	out.Connected = GapsOf(all.connected)
+	out.Others = GapsOf(all.others)
 	out.Longest, out.Dying = GapsOf(longest), GapsOf(all.dying)
 	// A run that was interrupted is judged as well, with the node that was down just then.
 	last, end := context.WithTimeout(context.WithoutCancel(ctx), ClusterPatience)
@@ -247,7 +250,9 @@ func killOne(ctx context.Context, c *devcluster.Cluster, clients []*watcher, vic
 			continue
 		}
 		if affected = append(affected, gap); Milliseconds(gap) > kill.Max {
-			kill.Max, kill.Slow, kill.SlowTo = Milliseconds(gap), w.Device, uint32(w.shard)
+			kill.Max = Milliseconds(gap)
+			kill.Slow = w.Device
+			kill.SlowTo = uint32(w.shard)
 		}
 	}
 	kill.P50, kill.Others = GapsOf(affected).P50, GapsOf(slices.Clone(s.others)).P50

@@ -37,7 +37,9 @@ func Observe(ctx context.Context, c *devcluster.Cluster) (o Observation, err err
 		if err != nil {
 			return o, err
 		}
-		o.LogBytes, o.BlockBytes, o.Blocks = o.LogBytes+v[0], o.BlockBytes+v[1], o.Blocks+v[2]
+		o.LogBytes += v[0]
+		o.BlockBytes += v[1]
+		o.Blocks += v[2]
 		o.SnapshotBytes, o.snapshots = o.SnapshotBytes+v[3], o.snapshots+v[4]
 	}
 	return o, nil

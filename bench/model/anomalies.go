@@ -35,7 +35,7 @@ func (w *writer) writeAnomaly(ctx context.Context) error {
 	at := v1.Time(time.Now().UnixMicro())
 	finding := v1.Finding{Source: anomalySource, DeviceID: device, Opened: &at, Closed: &at, Severity: new(60.0)}
 	kind := anomalyKind
-	if !w.plan.Previous && w.rng.IntN(3) == 0 {
+	if w.rng.IntN(3) == 0 {
 		kind, finding.Source, finding.Closed = ackKind, ackSource, nil
 	}
 	return w.set(ctx, anomalyKey(kind, device, int64(at)), present, func(ctx context.Context, cl *client.Client) error {
@@ -59,9 +59,6 @@ func (r *run) readAnomalies(ctx context.Context, cl *client.Client, into observe
 }
 
 func (r *run) readAcknowledged(ctx context.Context, cl *client.Client, into observed) error {
-	if r.plan.Previous {
-		return nil
-	}
 	return each(cl.Alerts(ctx, client.AlertQuery{Kind: "external", Open: new(true), Acknowledged: new(true)}), func(a v1.Alert) {
 		into.add(anomalyKey(ackKind, a.DeviceID, int64(a.Opened)), present)
 	})

@@ -34,11 +34,10 @@ func (w *writer) saveRule(ctx context.Context) error {
 		if _, err := cl.SetRule(ctx, "forecast", v1.RuleDefinition{Condition: "v > 1e300", Within: "1m"}); err != nil {
 			return err
 		}
-		if !w.plan.Previous { // the same for the windows of changes, backlogs, schedules and the ages of inputs
-			rule := v1.RuleDefinition{Condition: "change(v, 1m) > coalesce(attributes.limit, 1e300)", Schedule: "Mon-Sat", NoData: "30d"}
-			if _, err := cl.SetRule(ctx, "change", rule); err != nil {
-				return err
-			}
+		// This one does the same for the windows of changes, backlogs, schedules and the ages of inputs.
+		rule := v1.RuleDefinition{Condition: "change(v, 1m) > coalesce(attributes.limit, 1e300)", Schedule: "Mon-Sat", NoData: "30d"}
+		if _, err := cl.SetRule(ctx, "change", rule); err != nil {
+			return err
 		}
 		_, err := cl.SetRule(ctx, ruleName, v1.RuleDefinition{Condition: ruleCondition})
 		return err

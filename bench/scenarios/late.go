@@ -108,7 +108,9 @@ func (l *lateRun) run(ctx context.Context) (*Late, error) {
 		rows, took = rows+float64(r.Rows), took+r.Took
 		out.Rounds = append(out.Rounds, r)
 	}
-	out.Alone, out.Beside, out.Rows = bench.SpanOf(alone), bench.SpanOf(beside), rows/took.Seconds()
+	out.Alone = bench.SpanOf(alone)
+	out.Beside = bench.SpanOf(beside)
+	out.Rows = rows / took.Seconds()
 	out.P50, out.P99 = out.Beside.P50/max(out.Alone.P50, 0.001), out.Beside.P99/max(out.Alone.P99, 0.001)
 	stop()
 	live.Wait()

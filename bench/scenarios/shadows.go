@@ -84,7 +84,10 @@ func RunShadows(ctx context.Context, cfg ShadowsConfig) (out *Shadows, err error
 	for i := range pairs {
 		accepted, delta = append(accepted, pairs[i].accepted...), append(delta, pairs[i].delta...)
 	}
-	out.Rate, out.Accepted, out.Delta, out.LoadAfter = 2*float64(len(delta))/time.Since(began).Seconds(), bench.GapsOf(accepted), bench.GapsOf(delta), bench.LoadAverage()
+	out.Rate = 2 * float64(len(delta)) / time.Since(began).Seconds()
+	out.Accepted = bench.GapsOf(accepted)
+	out.Delta = bench.GapsOf(delta)
+	out.LoadAfter = bench.LoadAverage()
 	check := report.Check{Name: "Every change arrives once and in order, as delta and as accepted", Passed: len(delta) > 0, Detail: report.Count(len(delta)) + " changes"}
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		check.Passed, check.Detail = false, errs[i].Error()

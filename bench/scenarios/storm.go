@@ -205,7 +205,9 @@ func (s *storm) conclude(seconds []bench.ProbeSecond) error {
 	}
 	slices.Sort(s.back)
 	o.Half, o.Most, o.All = s.back[len(s.back)/2].Seconds(), s.back[len(s.back)*99/100].Seconds(), s.back[len(s.back)-1].Seconds()
-	o.AckP50, o.AckP99, o.AckMax = bench.Quantile(s.acks, 50), bench.Quantile(s.acks, 99), bench.Quantile(s.acks, 100)
+	o.AckP50 = bench.Quantile(s.acks, 50)
+	o.AckP99 = bench.Quantile(s.acks, 99)
+	o.AckMax = bench.Quantile(s.acks, 100)
 	for _, second := range seconds {
 		switch second.Second.At = second.From.Sub(s.killed).Seconds(); {
 		case second.From.Before(s.killed.Add(-time.Second)):

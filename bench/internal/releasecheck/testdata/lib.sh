@@ -52,5 +52,5 @@ received() {
 
 # alerts FILTER: without those that depend on the speed of the run
 alerts() {
-	sluice anomalies --limit 0 --json | jq -c "select(.cause != \"missing data\" and (.past | not) and ($1)) | del(.id)" | sort
+	sluice alert list --limit 0 --json | jq -c "select(.cause != \"missing data\" and (.past | not) and ($1)) | del(.id)" | sort
 }

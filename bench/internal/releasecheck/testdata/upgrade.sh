@@ -126,7 +126,7 @@ for device in tank basin cistern well; do commanded $device; done
 ## notifications after the upgrade
 freezer freezer-healthy 0
 freezer freezer-failed 360
-await has 'anomalies?device=freezer-failed&open=true' '.anomalies | length > 0'
+await has 'alerts?device=freezer-failed&open=true' '.alerts | length > 0'
 now hall '"smoke":0'
 # Notifications keep their order within a device.
 for device in freezer-failed freezer-healthy hall; do now $device '"barrier":1'; done

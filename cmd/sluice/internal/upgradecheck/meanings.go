@@ -22,7 +22,7 @@ type meaningChange struct {
 
 var meaningChanges = []meaningChange{
 	{field: "act_on_every_alert", affectsRules: true,
-		change: "Rules that were saved with sluice anomalies rule will act only on the series with exactly the given names."},
+		change: "Rules that were saved with the removed command `anomalies rule` will act only on the series with exactly the given names."},
 	{field: "evaluate_future_readings", affectsRules: true,
 		change: "Rules will ignore readings from the future while the device sends current ones."},
 	{field: "ignore_planned_values", affectsRules: true,
