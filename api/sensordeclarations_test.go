@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/model/forecast"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/store"
@@ -17,7 +16,7 @@ import (
 
 func startWithDeclarations(t *testing.T, texts map[string]string) *node {
 	t.Helper()
-	registry := sensor.NewRegistry(func() uint32 { return feature.Latest }, func() map[string]string { return nil }, nil)
+	registry := sensor.NewRegistry(nil)
 	if err := registry.Use(texts); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func (n *node) copyDeclarations(ctx context.Context) {
 	const restFactor = 100 // selecting takes at most 1% of the time
 	var last declarationCopy
 	for retry.Wait(ctx, declarationsPoll) {
-		if n.stores.database == nil || !n.meta.IsLeader() || !n.sensors.Enabled() {
+		if n.stores.database == nil || !n.meta.IsLeader() {
 			last = declarationCopy{}
 			n.viewProblems.Store(nil)
 			continue

@@ -8,7 +8,7 @@ import (
 )
 
 func TestNoticeHasACommandOnlyWhereThatIsSafe(t *testing.T) {
-	declared := sensor.NewRegistry(nil, nil, nil)
+	declared := sensor.NewRegistry(nil)
 	err := declared.Use(map[string]string{"a": `{"sensor":"done","from_metadata":true}`, "b": `{"sensor":"snr","unit":"dB"}`})
 	if err != nil {
 		t.Fatal(err)

@@ -22,7 +22,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/identity/devices"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/control/limits"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/protocol/restraint"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/internal/services/connector"
@@ -39,10 +38,9 @@ func (n *node) openSettings() {
 	n.sites = sites.New(n.logger, n.registry)
 	n.restraints = restraint.New()
 	n.mapper = mapping.New(n.registry)
-	recorded := n.identity.Level() // the meta group may still be replaying its log
 	n.mapper.DeviceTags = &n.deviceTags
 	n.mapper.Samples = &mapping.Samples{}
-	n.sensors = sensor.NewRegistry(func() uint32 { return max(recorded, n.meta.State().Feature) }, n.mappingTexts, n.meanings)
+	n.sensors = sensor.NewRegistry(n.mappingTexts)
 	var err error
 	if n.tokens, err = token.Open(n.cfg.Node.Data); err != nil {
 		n.logger.Warn("node-local token unavailable, accepting only cluster tokens", "err", err)
@@ -88,8 +86,6 @@ func (n *node) serviceDocuments() []settings.Kind {
 		n.authorityKind(), invitationsKind(),
 	}
 }
-
-func (n *node) meanings() meaning.Set { return n.meta.State().Meanings() }
 
 func (n *node) mappingTexts() map[string]string { return n.meta.State().Settings[meta.Mappings].Texts }
 

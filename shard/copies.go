@@ -9,7 +9,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/hold"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -35,7 +34,6 @@ type planner func(*meta.State) [][]byte
 
 // CopyCheck is a query whose answer follows from the state of the meta group.
 type CopyCheck struct {
-	Level     uint32 // the first feature level with this query
 	Component device.Kind
 	Query     []byte
 	Answer    func(*meta.State) []byte
@@ -114,7 +112,6 @@ var DeclarationCopy = &Copy{
 	Name:      "declarations",
 	Documents: []string{sensor.Kind, meta.Mappings},
 	Check: &CopyCheck{
-		Level:     feature.Version12,
 		Component: sensor.Component,
 		Query:     sensor.DigestQuery(),
 		Answer:    func(state *meta.State) []byte { return sensor.Digest(declarationsOf(state), state.Meanings()) },
@@ -139,7 +136,6 @@ var RetentionCopy = &Copy{
 	Name:      "retention",
 	Documents: []string{keeping.Settings},
 	Check: &CopyCheck{
-		Level:     feature.Version12,
 		Component: keeping.Component,
 		Query:     keeping.RulesQuery(),
 		Answer:    func(state *meta.State) []byte { return []byte(retentionOf(state)) },

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -19,4 +20,9 @@ func meaningsRequest(state *meta.State, m *machine.Machine) []byte {
 		return nil
 	}
 	return machine.MeaningsRequest(set)
+}
+
+// isManagementRequest reports whether an entry is a request of a kind that the earliest releases lacked.
+func isManagementRequest(entry []byte) bool {
+	return device.IsRequest(entry) && device.RequestLevel(entry) >= feature.Management
 }

@@ -9,11 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -66,7 +64,7 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 		f.entries = append(f.entries, machine.Entry{
 			Index: l.Index, Term: l.Term, Data: l.Data, Own: l.Type != raft.LogCommand, Replayed: l.Index <= f.replayTo,
 		})
-		if l.Type == raft.LogCommand && device.IsRequest(l.Data) && device.RequestLevel(l.Data) >= feature.Management {
+		if l.Type == raft.LogCommand && isManagementRequest(l.Data) {
 			f.single.Add(1)
 		}
 	}

@@ -22,21 +22,16 @@ var varying = regexp.MustCompile(`^(` + strings.Join([]string{
 	`broker\.(Uplink|Storer)`, // rights of a client
 }, "|") + `)$`)
 
-// constructor matches the functions that may look for an ability in the value of a released interface.
-var constructor = regexp.MustCompile(`^([Nn]ew|[Oo]pen)([A-Z]|$)`)
-
 // wiring is the interfaces of a module, and their uses.
 type wiring struct {
 	declared map[string]bool
-	// required has the interfaces that are embedded in another one, or are the type of an exported field.
-	required map[string]bool
 	asserted []assertion
 }
 
-type assertion struct{ place, function, name string }
+type assertion struct{ place, name string }
 
 func readWiring(t *testing.T, tree fs.FS) *wiring {
-	w := &wiring{declared: map[string]bool{}, required: map[string]bool{}}
+	w := &wiring{declared: map[string]bool{}}
 	files := token.NewFileSet()
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
@@ -86,30 +81,15 @@ func typeName(dir string, file *ast.File, expr ast.Expr) string {
 
 func (w *wiring) read(files *token.FileSet, dir string, file *ast.File) {
 	for _, decl := range file.Decls {
-		function := ""
-		if f, ok := decl.(*ast.FuncDecl); ok {
-			function = f.Name.Name
-		}
 		assert := func(expr ast.Expr) {
 			if expr != nil {
-				w.asserted = append(w.asserted, assertion{files.Position(expr.Pos()).String(), function, typeName(dir, file, expr)})
-			}
-		}
-		require := func(fields *ast.FieldList, embedded bool) {
-			for _, field := range fields.List {
-				if embedded && len(field.Names) == 0 || !embedded && slices.ContainsFunc(field.Names, (*ast.Ident).IsExported) {
-					w.required[typeName(dir, file, field.Type)] = true
-				}
+				w.asserted = append(w.asserted, assertion{files.Position(expr.Pos()).String(), typeName(dir, file, expr)})
 			}
 		}
 		ast.Inspect(decl, func(node ast.Node) bool {
 			switch node := node.(type) {
 			case *ast.TypeSpec:
 				_, w.declared[dir+"."+node.Name.Name] = node.Type.(*ast.InterfaceType)
-			case *ast.InterfaceType:
-				require(node.Methods, true)
-			case *ast.StructType:
-				require(node.Fields, false)
 			case *ast.TypeAssertExpr:
 				assert(node.Type)
 			case *ast.TypeSwitchStmt:
@@ -129,10 +109,8 @@ func (w *wiring) violations() (found []string) {
 		switch {
 		case a.name == anonymous && slices.Contains(literalsAllowed, strings.Split(a.place, ":")[0]):
 		case a.name != anonymous && !w.declared[a.name] || varying.MatchString(a.name):
-		case !constructor.MatchString(a.function):
-			found = append(found, fmt.Sprintf("%s asserts %s outside a constructor", a.place, a.name))
-		case !w.required[a.name]:
-			found = append(found, fmt.Sprintf("%s asserts %s, which no field or interface requires", a.place, a.name))
+		default:
+			found = append(found, fmt.Sprintf("%s asserts %s", a.place, a.name))
 		}
 	}
 	return found
@@ -144,13 +122,13 @@ var literalsAllowed = []string{
 	"cmd/sluice/internal/toolcmd/benchoutput.go",
 }
 
-func TestAbilitiesAreFieldsOrMethods(t *testing.T) {
+func TestDependenciesHaveNoOptionalMethods(t *testing.T) {
 	for _, violation := range readWiring(t, os.DirFS(root)).violations() {
-		t.Error(violation + ": see CONTRIBUTING.md#abilities")
+		t.Error(violation + ": add the methods to the interface that the package already uses")
 	}
 }
 
-func TestOptionalAbilitiesAreReported(t *testing.T) {
+func TestOptionalMethodsAreReported(t *testing.T) {
 	source := `package shard
 type holder interface{ Hold() }
 type Pacer interface{ Pace() }
@@ -159,9 +137,10 @@ func New(x any) { _, _ = x.(Pacer); _, _ = x.(holder) }
 func use(x any) { _, _ = x.(Pacer); _ = x.(Config); _ = x.(interface{ Hold() }) }`
 	got := readWiring(t, fstest.MapFS{"shard/a.go": {Data: []byte(source)}}).violations()
 	want := []string{
-		"shard/a.go:5:47 asserts shard.holder, which no field or interface requires",
-		"shard/a.go:6:29 asserts shard.Pacer outside a constructor",
-		"shard/a.go:6:60 asserts interface{...} outside a constructor",
+		"shard/a.go:5:29 asserts shard.Pacer",
+		"shard/a.go:5:47 asserts shard.holder",
+		"shard/a.go:6:29 asserts shard.Pacer",
+		"shard/a.go:6:60 asserts interface{...}",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

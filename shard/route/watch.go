@@ -34,12 +34,6 @@ func (r *Router) CallDevice(ctx context.Context, device string, request []byte) 
 	return err
 }
 
-// Normal says that an anomaly was none: it closes, and its pattern counts less
-// for that device from now on. ErrNotFound when no shard lists it.
-func (r *Router) Normal(ctx context.Context, alert string) error {
-	return r.callAnomaly(ctx, alert, anomalies.Normal(alert))
-}
-
 // Acknowledge records that a user is handling an anomaly, or withdraws that if user is empty. ErrNotFound when no shard lists it.
 func (r *Router) Acknowledge(ctx context.Context, alert, user string) error {
 	return r.callAnomaly(ctx, alert, anomalies.Acknowledge(alert, user))

@@ -36,11 +36,6 @@ func (s *State) holdValid(series *device.Series, w *watched) {
 // heldStamp marks an override whose value is a regular reading.
 const heldStamp = math.MinInt64
 
-// UsesAge reports whether the rule needs feature.Version11.
-func (r *Rule) UsesAge() bool {
-	return slices.ContainsFunc(r.inputs, func(in input) bool { return in.Kind == filter.InputAge })
-}
-
 // age returns the whole seconds since the latest good reading of a series.
 func (r *row) age(now int64) filter.Latest {
 	return filter.Latest{HasNumber: known(&r.value), Number: float64(max(0, now-r.value.Time) / second)}

@@ -36,9 +36,6 @@ const (
 	namesMax = 1000
 )
 
-// TextQuery asks for the document of a rule. The response is empty if the shard has no such rule.
-func TextQuery(name string) []byte { return append([]byte{askText}, name...) }
-
 // DigestQuery asks for the Digest of the shard's rules. It needs feature.Version11.
 func DigestQuery() []byte { return []byte{askDigest} }
 

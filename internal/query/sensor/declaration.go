@@ -53,7 +53,7 @@ type Declaration struct {
 	Devices    string    `json:"devices,omitempty"`
 	Type       Type      `json:"type,omitempty"`
 	Modulus    float64   `json:"modulus,omitempty"`
-	ResetAt    string    `json:"reset_at,omitempty"`  // a time of day; from feature.Version12
+	ResetAt    string    `json:"reset_at,omitempty"`  // a time of day
 	TimeZone   string    `json:"time_zone,omitempty"` // of ResetAt; empty is UTC
 	Unit       string    `json:"unit,omitempty"`
 	Min        *float64  `json:"min,omitempty"`
@@ -62,7 +62,7 @@ type Declaration struct {
 	IgnoreNull bool      `json:"ignore_null,omitempty"`
 	MinChange  float64   `json:"min_change,omitempty"`
 	Interval   string    `json:"interval,omitempty"`
-	// FromMetadata makes each number under the metadata key Sensor a reading. It requires feature.Version13.
+	// FromMetadata makes each number under the metadata key Sensor a reading.
 	FromMetadata bool `json:"from_metadata,omitempty"`
 
 	offsets []zone.Offset // replace the machine's data for TimeZone in a State

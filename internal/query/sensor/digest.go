@@ -8,7 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// DigestQuery asks a shard for the Digest of its declarations and meanings. It requires feature.Version12.
+// DigestQuery asks a shard for the Digest of its declarations and meanings.
 func DigestQuery() []byte { return nil }
 
 // Digest identifies the settings by which a shard interprets readings.

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/zone"
 )
 
@@ -91,38 +89,13 @@ func Check(texts map[string]string, name string) error {
 
 // Registry has the declarations that are in force on a node. It is safe for concurrent use. A nil Registry is empty.
 type Registry struct {
-	level    func() uint32
 	mappings func() map[string]string
-	meanings func() meaning.Set
 	ordered  atomic.Pointer[[]setting]
 	metadata atomic.Pointer[[]string] // see FromMetadata
 }
 
-// NewRegistry takes the cluster's feature level, and its mappings by name and earlier meanings, which supply defaults.
-func NewRegistry(level func() uint32, mappings func() map[string]string, meanings func() meaning.Set) *Registry {
-	return &Registry{level: level, mappings: mappings, meanings: meanings}
-}
-
-// Meanings returns the earlier meanings that the cluster keeps.
-func (r *Registry) Meanings() meaning.Set {
-	if r == nil || r.meanings == nil {
-		return meaning.Set{}
-	}
-	return r.meanings()
-}
-
-// Level returns the cluster's feature level, or 0 if it is unknown.
-func (r *Registry) Level() uint32 {
-	if r == nil || r.level == nil {
-		return 0
-	}
-	return r.level()
-}
-
-// Enabled reports whether all nodes know declarations, and the requests between nodes that came with them.
-func (r *Registry) Enabled() bool {
-	return r != nil && r.level != nil && r.level() >= feature.Version11
-}
+// NewRegistry takes the cluster's mappings by name, which supply defaults. mappings may be nil.
+func NewRegistry(mappings func() map[string]string) *Registry { return &Registry{mappings: mappings} }
 
 // setting is a declaration with its name.
 type setting struct {
@@ -177,27 +150,13 @@ func (d *setting) specificity() (n int) {
 }
 
 // For returns the declarations that may cover some sensors, or all for an empty list. The first that covers a series applies.
-func (r *Registry) For(sensors []string) []Declaration { return r.covering(sensors, false) }
-
-// ForAggregates is like For, but adds the cluster's meaning of null for the sensors that no setting declares.
-func (r *Registry) ForAggregates(sensors []string) []Declaration {
-	if !r.Enabled() || !r.Meanings().IgnoreNull {
-		return r.For(sensors)
-	}
-	return append(r.covering(sensors, true), Declaration{Sensor: "*", IgnoreNull: true})
-}
-
-func (r *Registry) covering(sensors []string, defaultsIgnoreNull bool) (list []Declaration) {
+func (r *Registry) For(sensors []string) (list []Declaration) {
 	var all []setting
 	if r != nil && r.ordered.Load() != nil {
 		all = *r.ordered.Load()
 	}
-	if r.Enabled() {
-		builtIn := defaultsOf(r.mappings())
-		for i := range builtIn {
-			builtIn[i].IgnoreNull = defaultsIgnoreNull
-		}
-		all = slices.Concat(all, builtIn)
+	if r != nil && r.mappings != nil {
+		all = slices.Concat(all, defaultsOf(r.mappings()))
 	}
 	for i := range all {
 		d := &all[i].Declaration
