@@ -9,7 +9,7 @@ spec:
   project: default
   source:
     repoURL: https://github.com/sluice-iot/sluice.git
-    targetRevision: v1.3.0
+    targetRevision: v1.4.0
     path: deploy/helm/sluice
     helm:
       valueFiles: [../../argocd/values.yaml]
