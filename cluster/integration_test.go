@@ -142,7 +142,7 @@ func (m *machine) start() {
 	p.detector, err = detector.New(logger, nil, detector.DefaultConfig(), p.members)
 	must(err)
 	p.watchPeers()
-	snaps, err := snapfile.Open(filepath.Join(m.dir, "meta"), 1, hclog.NewNullLogger(), nil)
+	snaps, err := snapfile.Open(filepath.Join(m.dir, "meta"), raftgroup.SnapshotsKept, hclog.NewNullLogger(), nil)
 	must(err)
 	cfg := meta.DefaultConfig(peer)
 	cfg.ClusterID = p.identity.ClusterID()

@@ -426,8 +426,8 @@ func TestRedeliveredGarbageAndUntimedReadingsAreRecognised(t *testing.T) {
 		payload string
 		want    telemetry.Result
 	}{
-		"garbage": {`{"sensors":`, telemetry.Result{Quarantined: 1}},
-		"untimed": {`{"sensors":{"t":1}}`, telemetry.Result{Duplicate: 1}},
+		"garbage": {`{"sensors":`, telemetry.Result{Quarantined: 1, PacketShards: 1}},
+		"untimed": {`{"sensors":{"t":1}}`, telemetry.Result{Duplicate: 1, PacketShards: 1}},
 	} {
 		l := newLedger()
 		pub := telemetry.Publish{Client: name, Device: "d1", Topic: "devices/d1/telemetry", Payload: []byte(c.payload), Received: start, PacketID: 9, QoS: 1}

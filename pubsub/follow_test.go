@@ -23,7 +23,8 @@ func TestTelemetryDoesNotWaitForAShardOfItsReadersThatIsOutOfReach(t *testing.T)
 	other.subscribe("devices/+/telemetry")
 	eventually(t, "the node knows both readers", func() bool { return lost.hub.routes.filters.Load() == 2 })
 	part(leader, lost, true)
-	const before = 5 // while the leader may still come back
+	part(leader, other, true) // or it would relay
+	const before = 5          // while the leader may still come back
 	for i := range before {
 		if err := lost.send("devices/d/telemetry", fmt.Sprint(i)); err != nil {
 			t.Fatalf("telemetry %d: %v", i, err)
@@ -52,6 +53,7 @@ func TestTelemetryDoesNotWaitForAShardOfItsReadersThatIsOutOfReach(t *testing.T)
 		t.Fatalf("through a network that is cut came %v", got)
 	}
 	part(leader, lost, false)
+	part(leader, other, false)
 	if err := <-plain; err != nil {
 		t.Errorf("what waited: %v", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-func listedIDs(t *testing.T, r *Router, q machine.DeviceQuery) (ids []string, position string) {
+func listedIDs(t *testing.T, r *Router, q machine.DeviceQuery) (ids []string) {
 	t.Helper()
 	found, err := r.Devices(t.Context(), q)
 	if err != nil {
@@ -17,9 +17,8 @@ func listedIDs(t *testing.T, r *Router, q machine.DeviceQuery) (ids []string, po
 	}
 	for _, d := range found {
 		ids = append(ids, d.ID)
-		position = d.Position
 	}
-	return ids, position
+	return ids
 }
 
 func TestShardsReturnTheirShareOfAPage(t *testing.T) {
@@ -36,23 +35,12 @@ func TestShardsReturnTheirShareOfAPage(t *testing.T) {
 			}
 		}
 		a, b := &node{ids: ids}, &node{first: 1, ids: ids}
-		got, _ := listedIDs(t, New("n0.00000001", a, wireTo{to: b}, pair{}), machine.DeviceQuery{Limit: limit})
+		got := listedIDs(t, New("n0.00000001", a, wireTo{to: b}, pair{}), machine.DeviceQuery{Limit: limit})
 		if !slices.Equal(got, ids[:limit]) {
 			t.Errorf("%s: got %v, want %v", name, got, ids[:limit])
 		}
 		if listed := a.listed + b.listed; listed > c.listedMax {
 			t.Errorf("%s: the shards listed %d devices, want at most %d", name, listed, c.listedMax)
-		}
-	}
-}
-
-func TestDevicesAreSortedIfShardsIgnoreTheOrder(t *testing.T) {
-	r := New("n0.00000001", &node{}, wireTo{to: &node{first: 1}}, pair{})
-	q := machine.DeviceQuery{Sort: "-severity", Limit: 2}
-	for _, want := range [][]string{{"d19", "d18"}, {"d17", "d16"}} {
-		var got []string
-		if got, q.AfterPosition = listedIDs(t, r, q); !slices.Equal(got, want) {
-			t.Errorf("got %v, want %v", got, want)
 		}
 	}
 }

@@ -25,6 +25,7 @@ func (oneUnfitReplica) Replicas(telemetry.ShardID) []string { return []string{"f
 func TestUnfitPeerIsAskedOnlyWhileAReplicaNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New("self", withoutReplicas{}, oneUnfitReplica{}, oneUnfitReplica{})
+		r.Fitness = oneUnfitReplica{}
 		r.learn(0, &rpc.NotLeaderError{Leader: "unfit"})
 		if got := r.Leader(0); got != "unfit" {
 			t.Errorf("got %q, want the leader that was just named", got)

@@ -26,7 +26,7 @@ func TestFlushesHaveEachReadingOnceAsARowOrInARollup(t *testing.T) {
 				rows := model{batches: []*telemetry.Batch{f.Batch}}
 				got = store.MergeBuckets(got, rows.buckets(q, 12), q.Limit)
 				for _, r := range f.Rollups {
-					if r.Device == q.Device {
+					if r.Device == q.Device && telemetry.ParseKey(r.Sensor).Sensor == r.Sensor { // the buckets have no marked readings
 						got = store.MergeBuckets(got, []store.Bucket{r.Bucket}, q.Limit)
 					}
 				}

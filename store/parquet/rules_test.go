@@ -141,7 +141,7 @@ func TestRollupsAnswerLikeTheReadingsThatTheyReplace(t *testing.T) {
 	all.Schedules, all.Devices, all.Version = []store.Schedule{{Other: all.Schedules[0].Other}}, nil, 1
 	applyRules(t, s, all)
 	compactAll(t, s, 1)
-	if after := s.Usage(); after.Bytes > before.Bytes/2 {
+	if after := s.Usage(); after.Bytes > before.Bytes*2/3 { // marked readings leave pieces too
 		t.Errorf("%+v became %+v", before, after)
 	}
 	if seg, err := s.Write(t.Context(), m.batches[2]); err != nil || seg.Erased == 0 { // as after a restart

@@ -106,7 +106,7 @@ func (c *coordinator) eachPart(ctx context.Context, do func(context.Context, *pa
 
 // ask sends the request of a part. use receives the frames of one kind.
 func (c *coordinator) ask(ctx context.Context, p *part, kind byte, use func([]byte) error) error {
-	body, err := json.Marshal(wireRequest{request: &p.request, Version11: true})
+	body, err := json.Marshal(wireRequest{request: p.request, Version11: true})
 	if err != nil {
 		return fmt.Errorf("encode bucket request: %w", err)
 	}

@@ -52,14 +52,14 @@ type request struct {
 
 // wireRequest is a request as it is sent.
 type wireRequest struct {
-	*request
+	request
 	// Version11 is always set. Without it, nodes of version 1.3 ignore tagged series and the pieces of rollups.
 	Version11 bool
 }
 
 // Serve answers a request of Run with frames. The caller can release the allowance before it sends them.
 func (s *Shard) Serve(ctx context.Context, body []byte, allowance *querymem.Allowance) (frames [][]byte, err error) {
-	var r request
+	var r wireRequest
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&r); err != nil {
