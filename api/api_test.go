@@ -381,7 +381,7 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 			t.Errorf("%s %s: %q", methods, path, op)
 		}
 	}
-	for _, schema := range []string{"Status", "Ledger", "Device", "ReadingList", "AnomalyList", "QuarantineList", "Counts"} {
+	for _, schema := range []string{"Status", "Ledger", "Device", "ReadingList", "AlertList", "QuarantineList", "Counts"} {
 		if doc.Components.Schemas[schema] == nil {
 			t.Errorf("no schema %s", schema)
 		}

@@ -28,6 +28,7 @@
 //
 //	srv, err := api.New(logger, reg, api.Config{Node: "n0"}, api.Backend{
 //		Ingest: in, Cluster: c, Reader: r, Attributes: r, Quarantine: q, Events: hub, Watch: w,
+//		Alerts: a, Buckets: b, Exports: e,
 //	})
 //	if err != nil {
 //		return err

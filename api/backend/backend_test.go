@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -148,7 +149,7 @@ func (t transport) Call(_ context.Context, peer string, kind mux.Kind, _ uint32,
 
 func TestStatusHasWhatEveryNodeSaysOfItself(t *testing.T) {
 	c := open(t)
-	c.node(1).report = Report{Alarms: []string{"node n1: its disk is nearly full"}, Damages: []v1.Damage{{Kind: "log", What: "segment 7"}}}
+	c.node(1).report = Report{AlarmDetails: []v1.Alarm{alarm.New(alarm.Other, alarm.Node("n1"), "node n1: its disk is nearly full")}, Damages: []v1.Damage{{Kind: "log", What: "segment 7"}}}
 	c.node(2).handlers = nil
 	s, err := c.node(0).Status(t.Context())
 	if err != nil {

@@ -78,13 +78,13 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 		s.cluster.AddAnomaly(v1.EventOpened, c.Anomaly)
 		b.get("/alerts/"+c.ID).has(http.StatusOK, c.want...)
 	}
-	if to := b.get("/anomalies/0-1-0").has(http.StatusSeeOther).Header.Get("Location"); to != "/alerts/0-1-0" {
+	if to := b.get("/anomalies/0-1-0").has(http.StatusOK).Request.URL.Path; to != "/alerts/0-1-0" {
 		t.Errorf("the link of a sent notification leads to %q, want /alerts/0-1-0", to)
 	}
 	b.post("/alerts/0-9-9/ack", nil).has(http.StatusNotFound, "0-9-9")
 	b.post("/alerts/0-9-9/normal", nil).has(http.StatusNotFound, "0-9-9")
-	b.post("/alerts/0-1-2/ack", nil).has(http.StatusSeeOther)
-	b.post("/alerts/0-1-2/normal", nil).has(http.StatusSeeOther)
+	b.post("/alerts/0-1-2/ack", nil).has(http.StatusOK)
+	b.post("/alerts/0-1-2/normal", nil).has(http.StatusOK)
 	b.get("/alerts/0-1-2").has(http.StatusOK, "marked normal")
 	b.post("/devices/pump-1/maintenance", url.Values{"for": {"soon"}}).has(http.StatusBadRequest, "4h or 7d")
 	s.browser(auth.Viewer).post("/alerts/0-1-0/normal", nil).has(http.StatusForbidden)

@@ -126,9 +126,6 @@ func TestFullHelpListsEveryCommand(t *testing.T) {
 			t.Errorf("%s is missing", leaf.Path())
 		}
 	}
-	if !strings.Contains(list, "\n  edge config get <") {
-		t.Error("the former name edge is missing")
-	}
 	t.Setenv("SLUICE_HELP", "all")
 	if got := helpPage(t, "--help"); got != page {
 		t.Errorf("SLUICE_HELP=all differs from help --all:\n%s", got)

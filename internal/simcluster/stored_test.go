@@ -34,13 +34,17 @@ func TestStoredRulesOfAllFormsCanBeManaged(t *testing.T) {
 		for name, text := range stored {
 			c.Must("the rule is stored", func() error {
 				version := group.State().Settings[health.Settings].Version
-				return group.Propose(t.Context(), meta.SetDocument{Kind: health.Settings, Expect: version, Name: name, Text: text})
+				err := group.Propose(t.Context(), meta.SetDocument{Kind: health.Settings, Expect: version, Name: name, Text: text})
+				if err == nil && texts()[name] != text {
+					return errors.New("this node does not have it yet")
+				}
+				return err
 			})
 		}
 		mustAsk(c, "the export is applied without a change", func(ctx context.Context, cl *client.Client) error {
 			exported, err := cl.Settings(ctx, "rule")
 			if err != nil || len(exported) != len(stored) {
-				return fmt.Errorf("exported %d rules: %w", len(exported), err)
+				return fmt.Errorf("exported %s: %v", exported, err)
 			}
 			result, err := cl.Apply(ctx, v1.ApplyRequest{Settings: exported})
 			if len(result.Changes) > 0 {
