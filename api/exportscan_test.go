@@ -23,9 +23,15 @@ func (lossyShard) EachAttribute([]string, func(int, string, string, bool))      
 func (lossyShard) Poll(context.Context, uint64) ([]byte, error)                 { return nil, store.ErrUnavailable }
 func (lossyShard) Cancel(uint64)                                                {}
 
+// OpenAttributeNames returns an empty stream, because the devices have no attributes.
 func (lossyShard) OpenAttributeNames(context.Context, telemetry.ShardID, []byte) (*stream.Reader, error) {
-	return nil, errors.ErrUnsupported
+	return stream.NewReader(endedStream{}, wire.AppendUint(nil, 1))
 }
+
+type endedStream struct{}
+
+func (endedStream) Poll(context.Context, uint64) ([]byte, error) { return wire.AppendUint(nil, 0), nil }
+func (endedStream) Cancel(uint64)                                {}
 
 func (s lossyShard) OpenExport(ctx context.Context, _ telemetry.ShardID, request []byte) (*stream.Reader, error) {
 	response := wire.AppendUint(nil, 0)

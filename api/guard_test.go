@@ -32,7 +32,7 @@ var needed = map[auth.Role]string{
 		GET /{tenant}/controller/v1/{id}, PUT /{tenant}/controller/v1/{id}/configData,
 		GET /{tenant}/controller/v1/{id}/deploymentBase/{action}, POST /{tenant}/controller/v1/{id}/deploymentBase/{action}/feedback,
 		GET /{tenant}/controller/v1/{id}/cancelAction/{action}, POST /{tenant}/controller/v1/{id}/cancelAction/{action}/feedback`,
-	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/telemetry/publishes, POST /api/v1/anomalies, POST /api/v1/write, POST /write, POST /api/v2/write, POST /api/v3/write_lp, GET /query, POST /query,`,
+	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/telemetry/publishes, POST /api/v1/anomalies, POST /api/v1/write, POST /write, POST /api/v2/write, POST /api/v3/write_lp, GET /query, POST /query`,
 	auth.Viewer: `GET /metrics, GET /api/v1/security, GET /retainedMessage, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
 		GET /api/v1/devices/{id}/shadow, GET /api/v1/devices/{id}/shadows, GET /api/v1/devices/{id}/shadows/{name},
 		GET /api/v1/devices, GET /api/v1/devices/{id}, GET /api/v1/devices/{id}/attributes, GET /api/v1/devices/{id}/readings, GET /api/v1/devices/{id}/states, GET /api/v1/readings, GET /api/v1/sensors, GET /api/v1/export, GET /api/v1/latest, GET /api/v1/device-count, GET /api/v1/devices/{id}/expected, GET /api/v1/devices/{id}/forecast, GET /api/v1/authority,

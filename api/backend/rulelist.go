@@ -178,9 +178,6 @@ func (b *Backend) UnevaluatedDevices(ctx context.Context, q api.UnevaluatedQuery
 
 // ambiguity warns of a stored rule whose names mean something else in a new rule.
 func ambiguity(r *rules.Rule) []string {
-	if r.Health && namesSensors(r.Condition) {
-		return []string{"severity and state are fields of the device here, but sensors in a new or changed condition, unless that contains the word anomaly"}
-	}
 	qualified := filter.QualifySensors(r.Condition)
 	if r.Version != 0 || r.Health || qualified == r.Condition {
 		return nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/api"
@@ -101,7 +100,7 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 
 // SetRule implements api.Fleet.
 func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDefinition) (v1.Rule, error) {
-	r, err := b.compileDefinition(ctx, name, &definition)
+	r, err := b.compileCurrent(name, &definition)
 	if err != nil {
 		return v1.Rule{}, err
 	}
@@ -110,14 +109,11 @@ func (b *Backend) SetRule(ctx context.Context, name string, definition v1.RuleDe
 		return v1.Rule{}, err
 	}
 	saved, err := b.AlertRule(ctx, name)
-	saved.Warnings = slices.Concat(warnings, ambiguity(r))
+	saved.Warnings = warnings
 	return saved, err
 }
 
 func (b *Backend) storeRule(ctx context.Context, r *rules.Rule) (warnings []string, err error) {
-	if r.Health { // it has no sensors to survey
-		return nil, b.changeRule(ctx, r.Name, replace(r.Text))
-	}
 	survey, err := b.survey(ctx, r)
 	if err != nil {
 		return nil, err

@@ -216,7 +216,7 @@ func (d declared) reviewPolicy(ctx context.Context, name, _, after string) (revi
 
 // setRule is SetRule without its queries of all devices, which unchanged rules do not need.
 func (d declared) setRule(ctx context.Context, name string, definition v1.RuleDefinition) error {
-	r, err := d.compileDefinition(ctx, name, &definition)
+	r, err := d.compileCurrent(name, &definition)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func TestStoredRulesOfAllFormsCanBeManaged(t *testing.T) {
 		texts := func() map[string]string { return group.State().Settings[health.Settings].Texts }
 		stored := map[string]string{
 			"battery": `{"where":"battery < 20","severity":60,"clear_after_s":60}`,
-			"severe":  `{"where":"severity > 80","severity":60,"clear_after_s":60}`,
+			"filter":  `{"where":"id like \"p*\" and group != \"g\" and not exists attributes.x and (rate in (1, 2) or attributes.n > 5 or last_seen < -1h or first_seen > \"2026-01-23T15:24:46Z\")","severity":60,"clear_after_s":60}`,
 			"sensor":  `{"condition":"battery < 20","for_ns":1000000000,"severity":60}`,
 		}
 		for name, text := range stored {
@@ -52,7 +52,7 @@ func TestStoredRulesOfAllFormsCanBeManaged(t *testing.T) {
 			}
 			return err
 		})
-		for name, want := range map[string]string{"battery": `"condition":"battery `, "severe": `"where":"severity `, "sensor": `"condition":"sensors.battery `} {
+		for name, want := range map[string]string{"battery": `"condition":"battery `, "filter": `"condition":"id like `, "sensor": `"condition":"sensors.battery `} {
 			mustAsk(c, "an edit keeps the meaning of "+name, func(ctx context.Context, cl *client.Client) error {
 				rule, err := cl.Rule(ctx, name)
 				if err != nil {
@@ -68,25 +68,6 @@ func TestStoredRulesOfAllFormsCanBeManaged(t *testing.T) {
 				return nil
 			})
 		}
-		mustAsk(c, "a filter takes no further options", func(ctx context.Context, cl *client.Client) error {
-			if _, err := cl.SetRule(ctx, "severe", v1.RuleDefinition{Condition: "severity > 80", For: "1m"}); !errors.Is(err, v1.ErrInvalid) {
-				return fmt.Errorf("got %v, want a refusal", err)
-			}
-			return nil
-		})
-
-		post(t, c, `{"device_id":"pump","sensors":{"t":1}}`)
-		mustAsk(c, "a new rule uses the field anomaly", func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.SetRule(ctx, "quiet", v1.RuleDefinition{Condition: `id = "pump" and (anomaly or not anomaly)`})
-			return err
-		})
-		mustAsk(c, "it fires", func(ctx context.Context, cl *client.Client) error {
-			rule, err := cl.Rule(ctx, "quiet")
-			if err == nil && rule.Firing != 1 {
-				return fmt.Errorf("the rule is %+v", rule)
-			}
-			return err
-		})
 		for name := range texts() {
 			mustAsk(c, "the rule is deleted", func(ctx context.Context, cl *client.Client) error { return cl.RemoveRule(ctx, name) })
 		}

@@ -15,8 +15,8 @@ type testCLI struct {
 		ID     []string `arg:"" optional:""`
 		From   string
 		Where  string
-		Min    float64       `short:"m"`
-		Wait   time.Duration `aliases:"for"`
+		Min    float64 `short:"m"`
+		Wait   time.Duration
 		Sensor []string
 		Data   bool
 		Format string `enum:"table,csv" default:"table"`
@@ -45,7 +45,7 @@ func parse(t *testing.T, line string) (c testCLI, warnings string, err error) {
 }
 
 func TestNegativeValuesFollowTheirFlag(t *testing.T) {
-	c, _, err := parse(t, "query --from -1h -m -.5 --for -2d -- --from -3")
+	c, _, err := parse(t, "query --from -1h -m -.5 --wait -2d -- --from -3")
 	if q := c.Query; err != nil || q.From != "-1h" || q.Min != -0.5 || q.Wait != -48*time.Hour || !slices.Equal(q.ID, []string{"--from", "-3"}) {
 		t.Errorf("got %+v, %v", q, err)
 	}
@@ -57,7 +57,7 @@ func TestNegativeValuesFollowTheirFlag(t *testing.T) {
 func TestIgnoredValuesCauseAWarning(t *testing.T) {
 	for line, want := range map[string]string{
 		"query --from a --from=b --from z":     "--from is given more than once; using the last value",
-		"query --wait 1s --for 2s --from z":    "--wait is given more than once; using the last value",
+		"query --wait 1s --wait 2s --from z":   "--wait is given more than once; using the last value",
 		"query --where= --from z":              "--where is empty and is ignored",
 		"query --sensor a --sensor b --from z": "",
 	} {

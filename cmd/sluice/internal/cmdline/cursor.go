@@ -65,7 +65,7 @@ func (c *Cursor) flag(word string) (f *kong.Flag, hasValue bool) {
 	name, long := strings.CutPrefix(word, "--")
 	name, _, hasValue = strings.Cut(name, "=")
 	for _, f := range c.flags() {
-		if long && (f.Name == name || slices.Contains(f.Aliases, name)) {
+		if long && f.Name == name {
 			return f, hasValue
 		}
 		if f.Short != 0 && strings.HasPrefix(word, "-"+string(f.Short)) {

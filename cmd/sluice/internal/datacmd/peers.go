@@ -26,7 +26,7 @@ type PeersCmd struct {
 type peersSetCmd struct {
 	connect.APIFlags
 	Name       string   `arg:"" help:"Name of the comparison."`
-	Sensors    []string `required:"" aliases:"sensor" placeholder:"NAME" help:"Sensors to compare, each by itself."`
+	Sensors    []string `required:"" placeholder:"NAME" help:"Sensors to compare, each by itself."`
 	Group      selector `xor:"devices" help:"Compare the devices of this group; default: all devices."`
 	Where      selector `xor:"devices" placeholder:"FILTER" help:"Compare the devices that match by ID, group and attributes."`
 	By         []string `placeholder:"ATTRIBUTE" help:"Compare only devices with equal values of these attributes, such as site or model, or with equal groups (group)."`
