@@ -37,7 +37,7 @@ func replicaFiles(t *testing.T, rolled bool) *parquet.Store {
 	for i := range uint64(flushes) {
 		b := &telemetry.Batch{From: i, To: i + 1, Devices: []string{"d"}, Sensors: []string{"v"}}
 		for n := i * flushRows; n < (i+1)*flushRows; n++ {
-			b.Rows = append(b.Rows, telemetry.Row{Time: hour + int64(n)*1e6, Received: hour, Value: float64(n)})
+			b.Rows = append(b.Rows, telemetry.Row{Time: hour + int64(n)*1e6, Received: hour, Value: float64(n + 1)}) // a zero would be a piece of its own
 		}
 		if _, err := files.Write(t.Context(), b); err != nil {
 			t.Fatal(err)
