@@ -52,7 +52,9 @@ type expectedQuery struct {
 }
 
 func (p *params) expected() (q expectedQuery) {
-	q.Device, q.Sensor, q.Limit = p.pathDevice(), p.query.Get("sensor"), p.limit(v1.ExpectedLimitMax)
+	q.Device = p.pathDevice()
+	q.Sensor = p.query.Get("sensor")
+	q.Limit = p.limit(v1.ExpectedLimitMax)
 	if q.From, q.To = p.period(); q.Sensor == "" {
 		p.problem("sensor is required: GET /api/v1/devices/{id} lists the sensors under latest")
 	}

@@ -59,7 +59,9 @@ func (r *rerun) step(p *store.Point, declared *sensor.Declaration) v1.ExpectedRe
 	v := r.monitor.Add(r.detector, &r.row, p.Time, anomaly.Reading{Value: p.Value})
 	r.monitor.Finish(r.detector, &r.row, p.Time)
 	if unbounded := v.Warmup && v.High-v.Low > unboundedBand; known && !unbounded {
-		out.Expected, out.Low, out.High = v1.Float(v.Expected), v1.Float(v.Low), v1.Float(v.High)
+		out.Expected = v1.Float(v.Expected)
+		out.Low = v1.Float(v.Low)
+		out.High = v1.Float(v.High)
 	}
 	return out
 }
@@ -129,7 +131,9 @@ func (t *thinned) add(r v1.ExpectedReading) {
 	case t.step == 0:
 		t.done = append(t.done, r)
 	case !t.open:
-		t.open, t.bucket, t.kept = true, int64(r.Time)/t.step, [...]v1.ExpectedReading{r, r, r}
+		t.open = true
+		t.bucket = int64(r.Time) / t.step
+		t.kept = [...]v1.ExpectedReading{r, r, r}
 	default:
 		if !r.Invalid && (r.Value < lowest.Value || lowest.Invalid) {
 			*lowest = r

@@ -33,7 +33,10 @@ func (s *Server) latestRoutes(mux *http.ServeMux) {
 }
 
 func (s *Server) getLatest(w http.ResponseWriter, r *http.Request, p *params) error {
-	sel, sensors, limit, after := p.selection(), p.sensors(), p.limit(v1.ReadingsLimitMax), ""
+	sel := p.selection()
+	sensors := p.sensors()
+	limit := p.limit(v1.ReadingsLimitMax)
+	after := ""
 	if c := p.query.Get("cursor"); c != "" {
 		var err error
 		if after, err = decodeDeviceCursor(c); err != nil {

@@ -55,7 +55,9 @@ func (s *Server) publishBatch(ctx context.Context, b *v1.PublishBatch) (v1.Publi
 		at     int
 		result telemetry.Result
 	}
-	out, outcomes, open := v1.PublishAcks{Acks: make([]v1.PublishAck, len(b.Publishes))}, make(chan outcome, len(b.Publishes)), 0
+	out := v1.PublishAcks{Acks: make([]v1.PublishAck, len(b.Publishes))}
+	outcomes := make(chan outcome, len(b.Publishes))
+	open := 0
 	for i, p := range b.Publishes {
 		publish := s.publish
 		if as := mqttingest.BasicIngest(p.Topic); as != "" {

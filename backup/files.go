@@ -26,7 +26,9 @@ func compareFiles(have []File, segments []store.Segment, upTo uint64) (keep []Fi
 			have = have[1:]
 		}
 		if n, k := sameRows(have, segments, upTo); n > 0 {
-			keep, at, segments = append(keep, have[:n]...), segments[k-1].To, segments[k:]
+			keep = append(keep, have[:n]...)
+			at = segments[k-1].To
+			segments = segments[k:]
 			continue
 		}
 		end := min(segments[0].To, upTo)

@@ -19,14 +19,14 @@ func makeAnalytics(t *testing.T, n *devcluster.Node) {
 	succeeds(t, n, "notify", "set", "webhook", "unused", "--to", "http://127.0.0.1:9/", "--device", "none")
 	succeeds(t, n, "notify", "silence", "add", "--cause", "repair", "--for", "30d", "--comment", "new compressor")
 	post(t, n, `{"device_id":"cooler","sensors":{"chill":-20}}`)
-	succeeds(t, n, "anomalies", "rule", "set", "too-warm", "chill > -15", "--clear", "chill < -17")
+	succeeds(t, n, "rule", "set", "too-warm", "chill > -15", "--clear", "chill < -17")
 	post(t, n, `{"device_id":"cooler","sensors":{"chill":-12.5}}`)
-	rows := strings.Split(succeeds(t, n, "anomalies", "list", "--open", "--device", "cooler", "--json"), `"id":"`)
+	rows := strings.Split(succeeds(t, n, "alert", "list", "--open", "--device", "cooler", "--json"), `"id":"`)
 	if len(rows) != 2 {
 		t.Fatalf("anomalies of the rule: %q", rows)
 	}
 	id, _, _ := strings.Cut(rows[1], `"`)
-	succeeds(t, n, "anomalies", "ack", id)
+	succeeds(t, n, "alert", "ack", id)
 	wants(t, "dashboard", shadowHTTP(t, n, "PUT", "/api/v1/dashboards/sites", `{"panels":[{"title":"Chill","promql":"chill","period":"24h"}]}`), "HTTP 20")
 }
 
@@ -36,7 +36,7 @@ func wantAnalytics(t *testing.T, n *devcluster.Node) {
 	eventuallyPrints(t, n, "query cooler --sensor hum --step 1h --agg min,max,count --format csv", "hum,3,5,2")
 	eventuallyPrints(t, n, "retention list", "hum", "30d")
 	eventuallyPrints(t, n, "feed read billing", `"sensor":"chill","value":-12.5`, `"press-5"`)
-	eventuallyPrints(t, n, "anomalies list --open --device cooler --json", `"rule":"too-warm"`, `"acknowledged":{`)
+	eventuallyPrints(t, n, "alert list --open --device cooler --json", `"rule":"too-warm"`, `"acknowledged":{`)
 	eventuallyPrints(t, n, "notify list", "unused")
 	eventuallyPrints(t, n, "notify silence list", "new compressor")
 	wants(t, "dashboard", shadowHTTP(t, n, "GET", "/api/v1/dashboards/sites", ""), `"promql":"chill"`)

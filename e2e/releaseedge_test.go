@@ -12,7 +12,7 @@ func makeEdge(t *testing.T, c *devcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes()[0]
 	post(t, n, `{"device_id":"mill-b","sensors":{"n":0}}`)
-	succeeds(t, n, "anomalies", "rule", "set", "mill-fast", "n >= 8")
+	succeeds(t, n, "rule", "set", "mill-fast", "n >= 8")
 	s := startEdge(t, c, "mill", "")
 	succeeds(t, n, "shadow", "update", "mill", "--name", "edge", "--desired", `{"config":"queue: {max_size: 2GiB}"}`)
 	s.await(func(st devedge.Status) bool { return st.QueueBytesMax > 1<<30 })
@@ -26,8 +26,8 @@ func makeEdge(t *testing.T, c *devcluster.Cluster) {
 // wantEdge checks the data of makeEdge.
 func wantEdge(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	eventuallyPrints(t, n, "edge show mill", "mill-*", "linux/")
+	eventuallyPrints(t, n, "gateway show mill", "mill-*", "linux/")
 	eventuallyPrints(t, n, "shadow get mill --name edge", "max_size: 2GiB")
-	eventuallyPrints(t, n, "anomalies list --open --device mill-a", "mill-fast")
+	eventuallyPrints(t, n, "alert list --open --device mill-a", "mill-fast")
 	storedOnce(t, n, "mill-a", 10)
 }

@@ -24,8 +24,8 @@ func makeIdentities(t *testing.T, n *devcluster.Node) {
 	for _, args := range [][]string{
 		{"device", "register", "press-3", "--fingerprint", releaseFingerprint},
 		{"device", "register", "press-old", "--token"},
-		{"policy", "put", "site", file("site.yaml", "dry_run: true\nrules:\n  - {allow: subscribe, topics: site/#}\n")},
-		{"template", "put", "lamps", file("lamps.json", `{"Parameters":{"SerialNumber":{"Type":"String"}},
+		{"policy", "set", "site", file("site.yaml", "dry_run: true\nrules:\n  - {allow: subscribe, topics: site/#}\n")},
+		{"template", "set", "lamps", file("lamps.json", `{"Parameters":{"SerialNumber":{"Type":"String"}},
 			"Resources":{"thing":{"Type":"AWS::IoT::Thing","Properties":{"ThingName":{"Ref":"SerialNumber"}}}}}`)},
 		{"claim", "create", "lamps", "--expires", "87600h"},
 		{"token", "create", "alice", "--role", "viewer"},
@@ -45,7 +45,7 @@ func wantIdentities(t *testing.T, a, b *devcluster.Node) {
 	t.Helper()
 	wants(t, "credentials", succeeds(t, a, "device", "credentials", "press-3"), releaseFingerprint)
 	wants(t, "deletions", succeeds(t, b, "device", "deleted"), "press-old")
-	wants(t, "policies", succeeds(t, a, "policy", "get", "site"), "site/#")
+	wants(t, "policies", succeeds(t, a, "policy", "show", "site"), "site/#")
 	wants(t, "templates", succeeds(t, b, "template", "list"), "SerialNumber")
 	wants(t, "claims", succeeds(t, a, "claim", "list"), "lamps")
 	wants(t, "tokens", succeeds(t, b, "token", "list"), "alice")

@@ -20,7 +20,7 @@ func makePrediction(t *testing.T, n *devcluster.Node) {
 	f.model("assign load --device p0")
 
 	post(t, n, fmt.Sprintf(`{"device_id":"tank","timestamp":%d,"sensors":{"fuel":101}}`, time.Now().Add(-11*time.Minute).Unix()))
-	succeeds(t, n, "anomalies", "rule", "set", "tank-empty", "fuel <= 0", "--within", "1h")
+	succeeds(t, n, "rule", "set", "tank-empty", "fuel <= 0", "--within", "1h")
 	var lines strings.Builder
 	began, random := time.Now().Add(-10*time.Minute).Unix(), rand.New(rand.NewPCG(1, 2))
 	for i := range int64(600) {
@@ -39,8 +39,8 @@ func makePrediction(t *testing.T, n *devcluster.Node) {
 // wantPrediction checks the data of makePrediction.
 func wantPrediction(t *testing.T, n *devcluster.Node) {
 	t.Helper()
-	eventuallyPrints(t, n, "anomalies list --open --device tank", "tank-empty", "expected <= 0 in")
-	eventuallyPrints(t, n, "anomalies list --open --device fridge", "inside")
+	eventuallyPrints(t, n, "alert list --open --device tank", "tank-empty", "expected <= 0 in")
+	eventuallyPrints(t, n, "alert list --open --device fridge", "inside")
 	stdout, stderr, _ := try(t, "model", "try", "pumps", "--device", "p0", "--csv", "--api", n.URL())
 	wants(t, "the trained detector: "+stderr, stdout, ",p0,")
 	post(t, n, `{"device_id":"p0","sensors":{"amps":11,"flow":55}}`)

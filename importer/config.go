@@ -10,12 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/mapping"
 )
 
-// ExportingStore is a Store with all abilities that an import uses.
-type ExportingStore interface {
-	Store
-	Exporter
-}
-
 // Config says what to send, whereto and how.
 type Config struct {
 	Input datafile.Options // what is sent, and what is known of its form

@@ -46,23 +46,21 @@ func identify(r StoredReading) identity {
 
 // inventory lists the readings of an input by device and time, in temporary files if there are many.
 type inventory struct {
-	store    Store
-	exporter Exporter // may be nil
-	sorter   *extsort.Sorter
-	scanner  *telemetry.Scanner
-	scratch  []telemetry.Message
-	numbers  map[string]int64
-	devices  []string
-	limit    int64 // remaining readings
-	skipped  int64
-	err      error // of add, returned by lookUp
-	gaps     []Gap // of the last lookUp
-	record   [33]byte
+	store   Store
+	sorter  *extsort.Sorter
+	scanner *telemetry.Scanner
+	scratch []telemetry.Message
+	numbers map[string]int64
+	devices []string
+	limit   int64 // remaining readings
+	skipped int64
+	err     error // of add, returned by lookUp
+	gaps    []Gap // of the last lookUp
+	record  [33]byte
 }
 
 func newInventory(store Store) *inventory {
-	exporter, _ := store.(Exporter)
-	return &inventory{store: store, exporter: exporter, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{}, limit: math.MaxInt64}
+	return &inventory{store: store, sorter: extsort.New(), scanner: telemetry.NewScanner(), numbers: map[string]int64{}, limit: math.MaxInt64}
 }
 
 // add lists the readings of an item as a node will parse them.
@@ -161,7 +159,7 @@ func (in *inventory) lookUp(ctx context.Context) (Verification, error) {
 	group.SetLimit(lookupsMax)
 	splitErr := in.split(ctx, func(b lookupBatch) {
 		group.Go(func() error {
-			err := b.removeStored(ctx, in.store, in.exporter)
+			err := b.removeStored(ctx, in.store)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, device := range slices.Sorted(maps.Keys(b.lookups)) {

@@ -31,10 +31,8 @@ func (b *lookupBatch) add(l *lookup) {
 }
 
 // removeStored removes the stored readings from the lookups.
-func (b *lookupBatch) removeStored(ctx context.Context, store Store, exporter Exporter) error {
-	if exporter != nil {
-		b.removeExported(ctx, exporter)
-	}
+func (b *lookupBatch) removeStored(ctx context.Context, store Store) error {
+	b.removeExported(ctx, store)
 	if b.open() > 1 {
 		if complete, err := b.readTogether(ctx, store); complete || err != nil {
 			return err
@@ -75,13 +73,13 @@ func (b *lookupBatch) extent() (devices []string, from, to time.Time) {
 const exportReadingsMin = 5000
 
 // removeExported gives up if the period has mostly other readings.
-func (b *lookupBatch) removeExported(ctx context.Context, exporter Exporter) {
+func (b *lookupBatch) removeExported(ctx context.Context, store Store) {
 	if b.readings < exportReadingsMin {
 		return
 	}
 	devices, from, to := b.extent()
 	budget := 2 * lookupReadings
-	_ = exporter.Export(ctx, devices, from, to, func(r StoredReading) bool { // the queries report a failure of the store
+	_ = store.Export(ctx, devices, from, to, func(r StoredReading) bool { // the queries report a failure of the store
 		if l := b.lookups[r.Device]; l != nil {
 			l.remove(r)
 		}

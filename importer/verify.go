@@ -18,11 +18,8 @@ type Store interface {
 	Settle(ctx context.Context) error
 	// MayExpire reports whether retention may have removed a reading, or replaced it by a rollup. It does not block.
 	MayExpire(sensor string, at time.Time) bool
-}
-
-// Exporter is a Store with a cheaper way to read many readings. It may fail or omit some, which are then queried.
-type Exporter interface {
-	// Export visits the readings of devices in [from, to) until visit returns false.
+	// Export visits the readings of devices in [from, to) until visit returns false. It is cheaper than Readings for many of them,
+	// but may fail or omit some, which are then queried.
 	Export(ctx context.Context, devices []string, from, to time.Time, visit func(StoredReading) bool) error
 }
 

@@ -23,7 +23,13 @@ type sinkStore struct {
 	queries       int
 }
 
-func (s *sinkStore) Settle(context.Context) error          { return s.settle() }
+func (s *sinkStore) Settle(context.Context) error { return s.settle() }
+
+// Export omits all readings, so that the queries find them.
+func (s *sinkStore) Export(context.Context, []string, time.Time, time.Time, func(StoredReading) bool) error {
+	return nil
+}
+
 func (s *sinkStore) MayExpire(_ string, at time.Time) bool { return at.Unix() < s.expiredBefore }
 
 func (s *sinkStore) Readings(_ context.Context, devices []string, from, to time.Time) iter.Seq2[StoredReading, error] {

@@ -15,7 +15,9 @@ import (
 
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts := n.backend.API()
-	parts.Events, parts.Gatherer, parts.Audit = n.hub, n.registry, n.audit
+	parts.Events = n.hub
+	parts.Gatherer = n.registry
+	parts.Audit = n.audit
 	parts.Alerts = n.alertHistory()
 	parts.Buckets = n.router
 	parts.Exports = n.router
@@ -32,7 +34,9 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
 	parts.Probes = &probes{node: n}
 	parts.Shadows, parts.Backups = n.shadows, n.backups
-	parts.Firmware, parts.Rollouts, parts.HawkBit = n.updates.library, n.updates.rollouts, n.updates.hawkBit
+	parts.Firmware = n.updates.library
+	parts.Rollouts = n.updates.rollouts
+	parts.HawkBit = n.updates.hawkBit
 	parts.Downloads = n.updates.library
 	guard, err := n.openGuard(ctx)
 	if err != nil {

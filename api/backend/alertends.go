@@ -16,7 +16,7 @@ type normalMarker interface {
 	NormalAll(ctx context.Context, list []telemetry.Anomaly, undo bool) ([]anomalies.Outcome, error)
 }
 
-// newClusterSettings are the settings in which a new cluster differs from one that an earlier release has made.
+// newClusterSettings are the settings with which a cluster begins.
 func newClusterSettings() (map[string]meta.Documents, error) {
 	text, err := (&detection.Settings{EndAfter: anomaly.EndAfterUsual}).Text()
 	return map[string]meta.Documents{detection.Kind: {Version: 1, Texts: map[string]string{detection.Document: text}}}, err

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -51,7 +49,7 @@ func (b *Backend) backtest(ctx context.Context, r *rules.Rule, from, to *v1.Time
 		return out, err
 	}
 	out.Warnings = survey.Warnings(r)
-	return out, b.replay(ctx, r, survey, &out)
+	return out, b.replay(ctx, r, &out)
 }
 
 // streamer is the part of Shards that runs a backtest on each shard.
@@ -60,19 +58,12 @@ type streamer interface {
 	EachFrame(context.Context, telemetry.ShardID, rpc.StreamKind, []byte, func([]byte) error) error
 }
 
-func (b *Backend) replay(ctx context.Context, r *rules.Rule, survey *rules.Survey, out *v1.Backtest) error {
+func (b *Backend) replay(ctx context.Context, r *rules.Rule, out *v1.Backtest) error {
 	limited, cancel := context.WithTimeout(ctx, backtestTimeout)
 	defer cancel()
 	request := rules.BacktestRequest{Rule: r.Text, From: int64(out.From), To: int64(out.To), Limit: v1.BacktestAlertsMax}
 	request.Now = clock.Micros(time.Now())
 	result, err := b.replayOnShards(limited, request)
-	if errors.Is(err, errors.ErrUnsupported) {
-		if len(survey.Devices) > rules.SurveyDevicesMax {
-			return kindError{fmt.Errorf("during an upgrade, a backtest reads at most %d devices: select fewer with devices", rules.SurveyDevicesMax), v1.ErrInvalid}
-		}
-		slices.Sort(survey.Devices)
-		result, err = r.Backtest(limited, devicescan.Source(b.Shards.Readings), r.TargetsOf(slices.Compact(survey.Devices)), request)
-	}
 	if err != nil && ctx.Err() == nil && limited.Err() != nil {
 		return kindError{fmt.Errorf("the backtest timed out after %v: %s", backtestTimeout, backtestRemedy), v1.ErrInvalid}
 	}

@@ -94,7 +94,9 @@ func (w *way) describe() v1.TracedMessage {
 	if s := w.sending; s != nil {
 		scoring = cmp.Or(scoring, s.Took.Microseconds())
 		committed = cmp.Or(committed, s.Answered-scoring)
-		out.Via, out.TraceID, out.Acknowledged = s.Via, s.TraceID, new(v1.Time(s.Answered))
+		out.Via = s.Via
+		out.TraceID = s.TraceID
+		out.Acknowledged = new(v1.Time(s.Answered))
 		out.Steps.Commit = millis(s.Answered - s.Sealed - scoring)
 		if s.Via != trace.ViaInternal.String() { // what is replayed has its first time of receipt
 			out.Steps.Gather = millis(s.Sealed - w.Received)

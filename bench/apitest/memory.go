@@ -479,7 +479,8 @@ func (c *Cluster) ReplayQuarantined(ctx context.Context, q api.QuarantineQuery) 
 		if after != nil && !at.Before(*after) {
 			continue
 		}
-		if limit--; limit < 0 {
+		limit--
+		if limit < 0 {
 			return result, after, nil
 		}
 		outcome, err := c.ReplayQuarantine(ctx, m.ID, nil)

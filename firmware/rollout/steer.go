@@ -240,7 +240,9 @@ func (s *Service) takeBack(ctx context.Context, r *rolloutspec.Record) error {
 		}
 		spec := jobSpec(&r.Plan, way.Job, fmt.Sprintf("rollback from firmware %s to %s", r.Name(), way.To), a)
 		// A device may install without a word, and show it only after the halt.
-		spec.After, spec.Continuous, spec.Retries.All = &jobspec.After{Job: r.ID, Before: &way.From}, true, backRetries
+		spec.After = &jobspec.After{Job: r.ID, Before: &way.From}
+		spec.Continuous = true
+		spec.Retries.All = backRetries
 		if _, err := s.Jobs.Create(ctx, spec); err != nil && !errors.Is(err, jobs.ErrExists) {
 			return fmt.Errorf("create rollback job for %s: %w", way.To, err)
 		}

@@ -23,7 +23,7 @@
 // # What it does not do
 //
 // It cannot detect a rollback that no reachable peer has evidence of: that of a single node, or of all nodes to the same moment.
-// It trusts its peers, which the transport has authenticated. Peers of earlier releases are admitted without a comparison.
+// It trusts its peers, which the transport has authenticated.
 //
 // All methods may be called from any goroutine. The package owns no goroutine beyond the calls of [Fence.Run] and [Fence.Await].
 // DESIGN.md has the reasons, FORMAT.md the bytes.

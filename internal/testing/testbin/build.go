@@ -22,13 +22,8 @@ type Variant struct {
 	Version string // overrides main.version
 }
 
-// The environment variables that make the tests of an earlier release run the executables of a later one.
-const (
-	// SourceEnv names the checkout from which executables are built. The default is the checkout of the test.
-	SourceEnv = "TEST_CHILD_SOURCE"
-	// BinaryEnv names an existing file to use as the regular sluice binary, by its absolute path.
-	BinaryEnv = "TEST_CHILD_BINARY"
-)
+// BinaryEnv names an existing file to use as the regular sluice binary, by its absolute path.
+const BinaryEnv = "TEST_CHILD_BINARY"
 
 // builds maps a Variant to the function that builds it once.
 var builds sync.Map
@@ -85,7 +80,6 @@ func (v Variant) build() (string, error) {
 		return binary, exec.Command("cp", given, binary).Run()
 	}
 	cmd := v.command(pkg, binary)
-	cmd.Dir = os.Getenv(SourceEnv)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
@@ -115,7 +109,6 @@ func (v Variant) command(pkg, binary string) *exec.Cmd {
 // buildScript returns the path of the build.sh that builds a package for releases, or "" if the package has none.
 func buildScript(pkg string) string {
 	list := exec.Command("go", "list", "-find", "-f", "{{.Dir}}", pkg)
-	list.Dir = os.Getenv(SourceEnv)
 	out, err := list.Output()
 	if err != nil {
 		return "" // the build reports the cause

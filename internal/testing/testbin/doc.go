@@ -12,7 +12,7 @@
 //
 // TEST_CHILD_GOMAXPROCS sets GOMAXPROCS for child processes only.
 //
-// [SourceEnv] and [BinaryEnv] select the executables of another checkout.
+// [BinaryEnv] selects an existing executable.
 //
 // All functions except Run are safe for concurrent use.
 package testbin

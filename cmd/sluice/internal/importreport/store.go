@@ -30,7 +30,7 @@ type clusterStore struct {
 }
 
 // OpenStore returns the store of a target, or nil if only its brokers are known.
-func OpenStore(ctx context.Context, flags connect.APIFlags, target connect.PublishTarget) (importer.ExportingStore, error) {
+func OpenStore(ctx context.Context, flags connect.APIFlags, target connect.PublishTarget) (importer.Store, error) {
 	if target.Cluster == "" {
 		return nil, nil
 	}
