@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
@@ -45,7 +46,7 @@ func (a *trail) records(l chain.Log) (out []audit.Record) {
 			defer a.mu.Unlock()
 			e, err := device.ReadEntry(device.Stamp(request, 1))
 			if err == nil {
-				_, err = a.state.Apply(device.At{Now: 1, Level: chain.Level}, e.Body)
+				_, err = a.state.Apply(device.At{Now: 1, Level: feature.Audit}, e.Body)
 			}
 			return err
 		})

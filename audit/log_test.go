@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 
@@ -36,7 +37,7 @@ func (s *shard) send(_ context.Context, request []byte) error {
 	}
 	e, err := device.ReadEntry(device.Stamp(request, time.Now().UnixMicro()))
 	if err == nil {
-		_, err = s.Apply(device.At{Now: e.Now, Level: chain.Level}, e.Body)
+		_, err = s.Apply(device.At{Now: e.Now, Level: feature.Audit}, e.Body)
 	}
 	return err
 }

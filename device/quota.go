@@ -1,7 +1,5 @@
 package device
 
-import "github.com/sluice-iot/sluice/internal/lib/feature"
-
 // Holder is a kind of state that has a Quota, because a few owners can make it grow without bound.
 type Holder int
 
@@ -17,8 +15,8 @@ const (
 	Holders
 )
 
-// Quota stops the growth of a Holder before the Budget has to refuse new devices. The leader moves it through the log, from
-// feature.Version13 on. The zero value allows everything.
+// Quota stops the growth of a Holder before the Budget has to refuse new devices. The leader moves it through the log.
+// The zero value allows everything.
 type Quota struct {
 	Limited bool
 	Spent   int64 // bytes charged while Limited
@@ -30,7 +28,7 @@ type Quota struct {
 }
 
 // CoversAll reports whether the shard's feature level charges jobs to the budget, and has quotas.
-func (b *Budget) CoversAll() bool { return b != nil && b.level >= feature.Version13 }
+func (b *Budget) CoversAll() bool { return b != nil && !replaysWithoutQuotas(b.level) }
 
 // WithinQuota reports whether the quota of a holder allows growth. The last addition may exceed it.
 func (b *Budget) WithinQuota(h Holder) bool {

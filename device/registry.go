@@ -6,7 +6,6 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -286,11 +285,11 @@ func (g *Registry) link(d *Device, i uint32) {
 	}
 }
 
-// Raise applies a feature level. From feature.SeriesOrder on, the series of a device are in the order of their numbers. A snapshot
+// Raise applies a feature level. The series of a device are in the order of their numbers. A snapshot
 // has no other order, and the order of appearance differs from it once numbers are reused.
 func (g *Registry) Raise(level uint32) {
 	g.Budget.level = max(g.Budget.level, level)
-	if g.ascending || level < feature.SeriesOrder {
+	if g.ascending || replaysWithoutSeriesOrder(level) {
 		return
 	}
 	g.ascending = true
@@ -314,7 +313,7 @@ func (g *Registry) Raise(level uint32) {
 // Sensors is the number of a device's series.
 func (g *Registry) Sensors(dev uint32) uint32 { return g.Devices.Peek(dev).sensors }
 
-// EachSeries yields the series of a device in the order of their numbers; below feature.SeriesOrder, in order of appearance.
+// EachSeries yields the series of a device in the order of their numbers.
 func (g *Registry) EachSeries(dev uint32) func(yield func(uint32) bool) {
 	return func(yield func(uint32) bool) {
 		d := g.Devices.Peek(dev)

@@ -54,8 +54,7 @@ func (g *Registry) Remove(dev uint32) {
 	release(dev, &g.Devices, &g.freeDevices, g.ofDevices)
 }
 
-// RemoveSeries takes the series of a device out for which remove returns true, with everything that columns have of them. It
-// needs feature.SeriesOrder.
+// RemoveSeries takes the series of a device out for which remove returns true, with everything that columns have of them.
 func (g *Registry) RemoveSeries(dev uint32, remove func(series uint32) bool) (removed int) {
 	var kept []uint32
 	for _, n := range slices.Collect(g.EachSeries(dev)) {

@@ -68,7 +68,7 @@ func (s *State) setAcknowledged(at device.At, a *alert, user string) {
 	default:
 		a.AckedBy, a.Acked = user, at.Now
 	}
-	if s.typed() && a.hasRow() {
+	if !s.replaysWithoutTypes() && a.hasRow() {
 		s.changedFor(at, a, anomaly.Updated, Streams)
 	} else {
 		s.tell(at, &a.Anomaly, anomaly.Updated, Streams&^a.waits)
@@ -80,7 +80,7 @@ func (s *State) setAcknowledged(at device.At, a *alert, user string) {
 
 // escalated withdraws the acknowledgement of an alert that has left the grade of an earlier severity, so that it is notified again.
 func (a *alert) escalated(at device.At, earlier float64) {
-	if at.Level >= feature.Version11 && a.Severity > earlier && anomaly.Grade(a.Severity) != anomaly.Grade(earlier) {
+	if !replaysWithoutReescalation(at.Level) && a.Severity > earlier && anomaly.Grade(a.Severity) != anomaly.Grade(earlier) {
 		a.AckedBy, a.Acked = "", 0
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -84,7 +83,7 @@ func (b *backlog) clone() *backlog {
 // Backlog scores the readings of the message that Add has found to be late, and raises past anomalies. It returns them in the
 // order of Add, or nil if they are no backlog. again says that the message may be a repeat.
 func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again bool) []Late {
-	if !s.trends.on() {
+	if s.replaysWithoutTrends() {
 		return nil
 	}
 	b := s.backlogFor(at, dev, e, again)
@@ -93,7 +92,7 @@ func (s *State) Backlog(at device.At, pos int, dev uint32, e *block.Entry, again
 	}
 	b.heard, b.time = max(b.heard, e.Received), e.Time
 	v := s.stepBacklog(b, e.Time)
-	if s.tracks() {
+	if !s.replaysWithoutFaultKeys() {
 		s.trackPast(&message{Entry: e, at: at, pos: pos, dev: dev}, b)
 		return s.late
 	}
@@ -135,7 +134,7 @@ func (s *State) backlogFor(at device.At, dev uint32, e *block.Entry, again bool)
 	reordered := s.devices.Series.Peek(s.late[0].series).Time-e.Time < backlogFrom
 	reimported := e.Quiet && again // a file that is imported again must not raise its anomalies again
 	switch {
-	case b != nil && (s.level < feature.Edge || b.continuesWith(e, reordered, reimported)):
+	case b != nil && (replaysWithoutPausedBacklogs(s.level) || b.continuesWith(e, reordered, reimported)):
 		return b
 	case reordered || reimported:
 		return nil
@@ -157,10 +156,10 @@ func (s *State) fork(dev uint32) *backlog {
 		newest[i] = anomaly.Newest{Time: series.Time, Value: series.Value}
 		b.sensors = append(b.sensors, s.devices.Name(series.Sensor))
 	}
-	if s.converted() {
-		b.monitor = anomaly.ForkSeries(s.incidents.Peek(dev), sensors, newest)
-	} else {
+	if s.replaysEarlierDetectors() {
 		b.monitor = anomaly.Fork(s.joints.Peek(dev), s.trends.devices.Peek(dev), sensors, newest)
+	} else {
+		b.monitor = anomaly.ForkSeries(s.incidents.Peek(dev), sensors, newest)
 	}
 	s.backlogs.put(b)
 	return b
@@ -213,7 +212,11 @@ func (s *State) covered(b *backlog) bool {
 		if a.section != numbered || a.Opened > b.time || a.Sensor == "" {
 			continue
 		}
-		if s.level < feature.Edge && b.time <= a.Closed || s.level >= feature.Edge && sameFault(&a.Anomaly, sensor, b.time) {
+		covers := sameFault(&a.Anomaly, sensor, b.time)
+		if replaysWithoutPausedBacklogs(s.level) {
+			covers = b.time <= a.Closed
+		}
+		if covers {
 			return true
 		}
 	}

@@ -5,11 +5,10 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// An idle backlog closes its anomalies. From feature.Edge on, it then pauses if more may follow: it keeps its detectors, so that
+// An idle backlog closes its anomalies. It then pauses if more may follow: it keeps its detectors, so that
 // the next batch extends these anomalies instead of raising them again, and slow faults are found across batches.
 
 const (
@@ -34,7 +33,7 @@ func (s *State) pastOf(b *backlog) (list []*alert) {
 			list = append(list, a)
 		}
 	}
-	if s.tracks() {
+	if !s.replaysWithoutFaultKeys() {
 		list = append(list, s.faults(b.device, true)...)
 	}
 	return list
@@ -45,14 +44,14 @@ func (s *State) hasPast(b *backlog) bool { return b.open != [2]uint64{} || len(s
 // backlogTimeout returns the idle time after which a backlog ends.
 func (s *State) backlogTimeout(b *backlog) int64 {
 	unfinished := s.hasPast(b) || b.heard-b.time > backlogGapMax
-	if unfinished && s.level >= feature.Edge && s.backlogs.series <= pausedSeriesMax && b.time > 0 { // nothing can close at time 0
+	if unfinished && !replaysWithoutPausedBacklogs(s.level) && s.backlogs.series <= pausedSeriesMax && b.time > 0 { // nothing can close at time 0
 		return backlogPauseMax
 	}
 	return backlogIdle
 }
 
 // extensible reports whether a backlog may still change a closed anomaly.
-func (s *State) extensible(a *alert) bool { return s.level >= feature.Edge && !a.Normal }
+func (s *State) extensible(a *alert) bool { return !replaysWithoutPausedBacklogs(s.level) && !a.Normal }
 
 // unsettled reports whether an anomaly of a backlog is open, or does not include the latest message.
 func (s *State) unsettled(b *backlog, a *alert) bool {

@@ -6,7 +6,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// candidates is a sparse column: only held series have one, from feature.Version11 on.
+// candidates is a sparse column: only held series have one.
 type candidates struct{ anomaly.Candidates }
 
 // candidateBytes is the memory of a candidate and its map entry. Replicas must agree on it.

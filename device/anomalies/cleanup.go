@@ -4,7 +4,7 @@ import "slices"
 
 // Settled reports whether no alert or backlog refers to the series of a device, so that some of them may be removed.
 func (s *State) Settled(dev uint32) bool {
-	return s.converted() && len(s.Open(dev)) == 0 && s.backlogs.of[s.devices.Devices.Peek(dev).ID] == nil
+	return !s.replaysEarlierDetectors() && len(s.Open(dev)) == 0 && s.backlogs.of[s.devices.Devices.Peek(dev).ID] == nil
 }
 
 // closedBefore returns up to n alerts that the store has, and that were closed before a time. Findings stay, because their
@@ -18,8 +18,7 @@ func (s *State) closedBefore(before int64, n int) []*alert {
 // HasClosedBefore reports whether DropClosedBefore would drop an alert.
 func (s *State) HasClosedBefore(before int64) bool { return len(s.closedBefore(before, 1)) > 0 }
 
-// DropClosedBefore takes the stored alerts that were closed before a time out of the list, with their undelivered events. It
-// needs feature.Version13.
+// DropClosedBefore takes the stored alerts that were closed before a time out of the list, with their undelivered events.
 func (s *State) DropClosedBefore(before int64) {
 	list := s.closedBefore(before, alertsMax)
 	dropped := map[string]bool{}

@@ -174,32 +174,15 @@ func (s *State) setEndAfter(after time.Duration) error {
 func (s *State) EndsAfter() time.Duration { return s.endAfter }
 
 func (s *State) setDetector(p anomaly.Params) {
-	if s.detector = anomaly.New(p).Unrounded(); s.level < feature.Edge {
-		s.detector = s.detector.Level13()
-	} else if !s.converted() {
-		s.detector = s.detector.Level18()
-	} else if s.level < feature.Version11 && !s.Unreplicated {
-		s.detector = s.detector.Level19()
-	} else if s.level < feature.Version12 && !s.Unreplicated {
-		s.detector = s.detector.Level20()
-	} else {
-		s.grading.begin(s.devices.Series.Len())
-		if !s.tracks() {
-			s.detector = s.detector.Level21()
-		}
+	s.detector = anomaly.New(p).Unrounded()
+	if s.replaysWithoutGrading() {
+		s.detector = s.earlierDetector()
+		return
 	}
-}
-
-// SetLevel selects the behaviour of a feature level. Unlike Raise it converts no state, so it can precede Restore.
-func (s *State) SetLevel(level uint32) {
-	s.level = level
-	if level >= feature.Packed && s.devices.Series.Len() == 0 {
-		s.series.pack() // or a restore would first allocate every detector in the larger form
+	s.grading.begin(s.devices.Series.Len())
+	if s.replaysWithoutFaultKeys() {
+		s.detector = s.detector.Level21()
 	}
-	if level >= feature.Detection && s.devices.Devices.Len() == 0 {
-		s.Convert()
-	}
-	s.setDetector(s.detector.Params())
 }
 
 // Settings are the false alarms that a device may raise in 30 days, and what sensors

@@ -6,13 +6,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// grading has the range of each series, and the departures from it. It begins at feature.Version12.
+// grading has the range of each series, and the departures from it.
 type grading struct {
 	ranges     optional[anomaly.Range]
 	departures *anomaly.Departures // nil until it begins
 }
 
-// The memory of a departure and its map entry, below feature.Version13 and from it on. Replicas must agree on it.
+// The memory of a departure and its map entry, in a replay without quotas and otherwise. Replicas must agree on it.
 const (
 	departureBytes        = 208
 	trackedDepartureBytes = 352
@@ -47,7 +47,7 @@ func (s *State) DepartureBytes() int {
 	if !g.on() {
 		return 0
 	}
-	if s.tracks() {
+	if !s.replaysWithoutFaultKeys() {
 		return g.departures.Len() * trackedDepartureBytes
 	}
 	return g.departures.Len() * departureBytes

@@ -8,7 +8,7 @@
 // the target of false alarms. It also has the shard's one list of alerts (alerts.go), which rules, models and edge agents
 // share with the detectors, each within a quota (quota.go).
 //
-// The outbox and untyped.go serve only levels below feature.Alerting. Alert groups (part.go, group.go) are summaries (summary.go).
+// The outbox and the files earlier*.go serve only replay. Alert groups (part.go, group.go) are summaries (summary.go).
 //
 // # Who calls what
 //
@@ -22,7 +22,7 @@
 //   - An anomaly is told to receivers as opened once and as closed once, in this order, or not at all
 //     because it became part of a group before they heard of it, or is quiet (quiet.go). An event may be
 //     replayed, with the same ID, Index and Transition.
-//   - From feature.Alerting on, an alert leaves the list only when it is closed and stored.
+//   - An alert leaves the list only when it is closed and stored.
 //   - A part is listed by itself until its group has taken it, and never in both places afterwards.
 //
 // # What it does not do

@@ -11,6 +11,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
+// This file converts the state of levels below feature.Minimum.
+
 // Before alert groups, every shard raised an anomaly of its own for a model, and those who showed or
 // sent them made one of them. A shard still does, until it hears that every node knows groups.
 
@@ -38,7 +40,7 @@ func (s *State) Raise(at device.At) {
 	if at.Level >= feature.Detection {
 		s.Convert()
 	}
-	if s.typed() {
+	if !s.replaysWithoutTypes() {
 		s.beginTypes()
 	}
 }
@@ -84,4 +86,16 @@ func (s *State) ReadLists(in *wire.Reader) error {
 	}
 	s.outbox.decode(in, s.shard, true)
 	return in.Err()
+}
+
+// SetLevel selects the behaviour of a feature level. Unlike Raise it converts no state, so it can precede Restore.
+func (s *State) SetLevel(level uint32) {
+	s.level = level
+	if level >= feature.Packed && s.devices.Series.Len() == 0 {
+		s.series.pack() // or a restore would first allocate every detector in the larger form
+	}
+	if level >= feature.Detection && s.devices.Devices.Len() == 0 {
+		s.Convert()
+	}
+	s.setDetector(s.detector.Params())
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -101,7 +100,7 @@ func (s *State) HeardRelayed(dev uint32, time int64) {
 	if w := s.watches.At(dev); w.heard() < silentHeard || s.isNewest(dev, time) {
 		w.learn(w.gap(), 0)
 	}
-	if s.level >= feature.Version12 {
+	if !replaysWithoutRelayedFlag(s.level) {
 		s.watches.At(dev).rhythm |= relayedBit
 	}
 }

@@ -94,7 +94,7 @@ func (g *Edge) full(d *edgeDevice, a *telemetry.Anomaly) bool {
 	if d != nil && len(d.open) >= edgeOpenMax {
 		return true
 	}
-	if g.s.typed() {
+	if !g.s.replaysWithoutTypes() {
 		return g.s.roomForAlert(a) != HasRoom
 	}
 	if count := g.s.alerts.counts[posted]; a.Source() != "" {
@@ -194,7 +194,7 @@ func (r *edgeRecord) section() section {
 
 func (g *Edge) list(at device.At, dev uint32, r *edgeRecord, announced bool) {
 	opening := alert{Anomaly: r.Anomaly, section: r.section()}
-	if g.s.typed() {
+	if !g.s.replaysWithoutTypes() {
 		opening.Gateway = r.site
 	} else if opening.section == posted {
 		g.s.alerts.trimFindings(FindingsMax - 1)

@@ -2,7 +2,6 @@ package anomalies
 
 import (
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,7 +20,7 @@ func EndReasonOf(end anomaly.End) telemetry.EndReason {
 
 // explainEnd records the reason for an alert that is about to close. The alert may be nil.
 func (s *State) explainEnd(a *alert, end anomaly.End) {
-	if a != nil && a.Closed == 0 && end != anomaly.EndUnknown && s.level >= feature.Version11 {
+	if a != nil && a.Closed == 0 && end != anomaly.EndUnknown && !replaysWithoutEndReasons(s.level) {
 		a.EndReason = EndReasonOf(end)
 	}
 }

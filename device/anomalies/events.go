@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -17,7 +16,6 @@ type Event struct {
 	Shard      telemetry.ShardID
 	Index      uint64 // of the entry that changed the anomaly: with ID it names the event
 	For        Audience
-	Repeat     bool // replayed by a new leader: an earlier one may have delivered it
 	Transition anomaly.Transition
 	Anomaly    telemetry.Anomaly
 }
@@ -59,7 +57,7 @@ func (s *State) changedFor(at device.At, a *alert, t anomaly.Transition, who Aud
 		who &^= Receivers
 	}
 	s.alerts.touch(a, at.Index)
-	if at.Level >= feature.Operations || a.Source() != "" {
+	if !replaysWithoutChangeIndex(at.Level) || a.Source() != "" {
 		s.newest = at.Index
 	}
 	s.tell(at, &a.Anomaly, t, a.audience(who&^a.waits))

@@ -7,20 +7,17 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// From feature.Version13 on, a device has an anomaly for each of its faults. alert.fault is the key by which the detectors refer to
+// A device has an anomaly for each of its faults. alert.fault is the key by which the detectors refer to
 // it, so it moves and ends with the alert. watch.alert is the newest of them.
 
-func (s *State) tracks() bool {
-	return s.converted() && (s.level >= feature.Version13 || s.Unreplicated)
+// tracked reports whether the open anomalies of a device have keys. After an upgrade, they get them with its next message.
+func (s *State) tracked(dev uint32) bool {
+	return !s.replaysWithoutFaultKeys() && s.incidents.Peek(dev).Tracked()
 }
-
-// tracked reports whether the open anomalies of a device have keys. They get them with its first message at feature.Version13.
-func (s *State) tracked(dev uint32) bool { return s.tracks() && s.incidents.Peek(dev).Tracked() }
 
 // faults returns the anomalies of a device that have a key, oldest first: those of its backlog, or the others.
 func (s *State) faults(id string, past bool) (list []*alert) {
@@ -143,7 +140,7 @@ func (s *State) raiseFault(m *message, c *anomaly.AlertChange) {
 		s.incidents.At(m.dev).WithholdAlert(s.sensorsOf(m.dev), c.Key)
 		return
 	}
-	if !m.Quiet && s.summarizes() && m.raised == 0 {
+	if !m.Quiet && !s.replaysWithoutSummaries() && m.raised == 0 {
 		s.counted(m.at, m.pos, m.dev, m.Entry, &m.verdict)
 	}
 	opening := telemetry.Anomaly{ID: m.nextID(s.shard, ""), Device: s.devices.Devices.Peek(m.dev).ID, Opened: m.Time}

@@ -9,9 +9,9 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// encodeFaults returns the section that VersionTracked adds, or nil below feature.Version13.
+// encodeFaults returns the section that VersionTracked adds, or nil in a replay without fault keys.
 func (s *State) encodeFaults() []byte {
-	if !s.tracks() {
+	if s.replaysWithoutFaultKeys() {
 		return nil
 	}
 	b := wire.AppendInt(nil, s.endAfter.Microseconds())

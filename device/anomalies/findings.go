@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// FindingsMax is the number of findings that stay listed when they are closed and stored. Below feature.Alerting it
+	// FindingsMax is the number of findings that stay listed when they are closed and stored. In a replay without types, it
 	// bounds all findings of a shard.
 	FindingsMax = 5000
-	// FindingsOpenMax bounds the open findings of a shard below feature.Alerting.
+	// FindingsOpenMax bounds the open findings of a shard in a replay without types.
 	FindingsOpenMax = 4000
 )
 
@@ -84,7 +84,7 @@ func (s *State) updateFinding(at device.At, a *alert, f *telemetry.Anomaly) Outc
 	case a.Closed != 0 || f.Closed == 0 && f.Severity <= a.Severity:
 		return FindingRepeated
 	}
-	if f.Kind != "" && f.Severity > a.Severity && s.converted() {
+	if f.Kind != "" && f.Severity > a.Severity && !s.replaysEarlierDetectors() {
 		a.Detail = f.Detail
 	}
 	severity := a.Severity
@@ -101,7 +101,7 @@ func (s *State) updateFinding(at device.At, a *alert, f *telemetry.Anomaly) Outc
 
 func (s *State) admitFinding(f *telemetry.Anomaly) Outcome {
 	switch {
-	case !s.typed():
+	case s.replaysWithoutTypes():
 		return s.alerts.admitUntypedFinding(f)
 	case s.roomForAlert(f) == HasRoom:
 		return FindingOpened

@@ -52,7 +52,7 @@ func readPart(r *wire.Reader) *Part {
 
 // join takes a part into its group.
 func (s *State) join(at device.At, p *Part) (id string) {
-	if !s.grouping || p.isSummary() && !s.summarizes() {
+	if !s.grouping || p.isSummary() && s.replaysWithoutSummaries() {
 		return "" // this shard does not know yet that every node knows groups
 	}
 	g, m := s.groupOf(at, p)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -84,7 +83,7 @@ func (s *State) Heard(at device.At, dev uint32, lastSeen, received int64, late b
 	if w.imported() { // lastSeen is the time of the import, so there is no gap to learn
 		w.rhythm &^= importedBit
 	} else if !late {
-		if at.Level >= feature.Management && w.gap() == 0 && lastSeen != 0 && received > lastSeen {
+		if !replaysWithoutBatchGaps(at.Level) && w.gap() == 0 && lastSeen != 0 && received > lastSeen {
 			// All before came in one batch, and no multiple of its gaps would ever be more than 0.
 			w.learn(received-lastSeen, w.heard())
 		}
@@ -115,7 +114,7 @@ func (s *State) applySilence(at device.At, since int64) {
 			return
 		}
 		limit := float64(w.silentAt(0, 0)) / 1e6
-		if s.level >= feature.Version13 {
+		if !replaysWithoutDeclaredSilence(s.level) {
 			limit = max(limit, float64(s.declaredSilence(dev))/1e6)
 		}
 		seq := s.openNumbered(telemetry.Anomaly{
@@ -152,8 +151,10 @@ func (s *State) Begin() {
 // of its series in the message.
 func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first bool) {
 	series := s.devices.Series.Peek(n)
-	switch newest := (anomaly.Newest{Time: series.Time, Value: series.Value}); {
-	case s.converted():
+	newest := anomaly.Newest{Time: series.Time, Value: series.Value}
+	if s.replaysEarlierDetectors() {
+		v = s.earlierAdd(n, newest, time, x)
+	} else {
 		// Copying the result of State.sensor would stall the CPU.
 		v = s.detector.AddSeries(&s.row, anomaly.Sensor{
 			ID:         n,
@@ -163,12 +164,6 @@ func (s *State) Add(n uint32, time int64, x float64) (v *anomaly.Verdict, first 
 			Candidates: &s.candidates.Candidates,
 			Departures: s.grading.departures,
 		}, newest, time, x)
-	case s.trends.on():
-		v = s.detector.AddLasting(&s.row, s.sensor(n), newest, time, x)
-	case s.series.packed != nil:
-		v = s.detector.AddPacked(&s.row, s.series.packed.At(n), newest, time, x)
-	default:
-		v = s.detector.Add(&s.row, s.series.unrounded.At(n), time, x)
 	}
 	if s.row.Len() == len(s.members) {
 		s.late = append(s.late, Late{series: n, value: x})
@@ -191,10 +186,10 @@ func (s *State) SetSensors(dev uint32) {
 		}
 	}
 	for n := range s.devices.EachSeries(dev) {
-		if s.converted() {
-			s.series.current.At(n).SetSensors(sensors)
-		} else {
+		if s.replaysEarlierDetectors() {
 			s.series.at(n).SetSensors(sensors)
+		} else {
+			s.series.current.At(n).SetSensors(sensors)
 		}
 	}
 }
@@ -206,7 +201,7 @@ func (s *State) Finish(at device.At, pos int, dev uint32, e *block.Entry) (score
 	if s.row.Len() == 0 {
 		return 0, false
 	}
-	if e.Quiet || !s.converted() || !s.detector.FinishIdle(s.incidents.At(dev), &s.row, e.Time) {
+	if e.Quiet || s.replaysEarlierDetectors() || !s.detector.FinishIdle(s.incidents.At(dev), &s.row, e.Time) {
 		s.verdict(at, pos, dev, e)
 	}
 	if s.row.Len() > 1 {
@@ -216,44 +211,11 @@ func (s *State) Finish(at device.At, pos int, dev uint32, e *block.Entry) (score
 }
 
 func (s *State) verdict(at device.At, pos int, dev uint32, e *block.Entry) {
-	if s.tracks() {
-		s.trackFaults(at, pos, dev, e)
+	if s.replaysWithoutFaultKeys() {
+		s.earlierVerdict(at, pos, dev, e)
 		return
 	}
-	var v anomaly.DeviceVerdict
-	if s.trends.on() {
-		v = s.finishLasting(at, dev, e)
-	} else {
-		v = s.detector.Finish(s.joints.At(dev), &s.row, e.Time)
-	}
-	if e.Quiet { // the row has no late readings, so these are the latest values
-		s.watches.At(dev).rhythm |= importedBit
-	} else if v.Open {
-		s.supersede(at, dev, e, &v)
-		if v.Alert != anomaly.None || s.acute(dev) { // a fault that merely lasts is not new
-			s.tellListener(dev, &v, e.Received)
-		}
-	}
-	w := s.watches.At(dev)
-	switch a := s.alerts.at(w.alert); v.Alert {
-	case anomaly.Opened:
-		s.raise(at, pos, dev, e, &v)
-	case anomaly.Updated:
-		if a != nil { // not under maintenance, nor older than the list reaches: then the store has its opening
-			severity := a.Severity
-			s.describeIncident(&a.Anomaly, &v)
-			a.escalated(at, severity)
-			s.changedFor(at, a, anomaly.Updated, audienceOf(e))
-		} else if s.converted() { // its anomaly has been merged into an event
-			s.raise(at, pos, dev, e, &v)
-		}
-	case anomaly.Closed:
-		s.closeAt(at, w.alert, e.Time)
-		s.promote(dev)
-	}
-	if v.Open && !e.Quiet && s.trends.on() && len(s.parts) > 0 {
-		s.prolong(dev, e.Received)
-	}
+	s.trackFaults(at, pos, dev, e)
 }
 
 // audienceOf is who hears of an update by a message.
@@ -269,33 +231,9 @@ func (s *State) suppressed(dev uint32, received int64) bool {
 	return received < s.watches.Peek(dev).until || s.Muted(s.devices.Devices.Peek(dev).ID)
 }
 
-// raise opens the anomaly of a device, unless that is suppressed or part of a group.
-func (s *State) raise(at device.At, pos int, dev uint32, e *block.Entry, v *anomaly.DeviceVerdict) {
-	if e.Monitored || s.suppressed(dev, e.Received) {
-		s.withhold(dev)
-		return
-	}
-	if !e.Quiet && s.summarizes() {
-		s.counted(at, pos, dev, e, v)
-	}
-	groupable := !e.Quiet && !s.typed()
-	if groupable && s.counted(at, pos, dev, e, v) {
-		return
-	}
-	w := s.watches.At(dev)
-	w.alert = s.openNumbered(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-%d", s.shard, at.Index, pos), Device: s.devices.Devices.Peek(dev).ID, Opened: e.Time}, e.Quiet)
-	a := s.alerts.at(w.alert)
-	s.describeIncident(&a.Anomaly, v)
-	if groupable {
-		s.precedes(dev, w.alert, e.Received)
-	}
-	s.awaitPeers(a, v.Cause, e.Received)
-	s.changed(at, a, anomaly.Opened)
-}
-
 // closeAt ends an anomaly, if it is listed, at a time of its device.
 func (s *State) closeAt(at device.At, seq uint64, time int64) {
-	if a := s.alerts.at(seq); a != nil && (a.Closed == 0 || !s.trends.on()) {
+	if a := s.alerts.at(seq); a != nil && (a.Closed == 0 || s.replaysWithoutTrends()) {
 		a.Closed = max(time, a.Opened)
 		s.changed(at, a, anomaly.Closed)
 	}
@@ -305,7 +243,7 @@ func (s *State) closeAt(at device.At, seq uint64, time int64) {
 // and each sensor's share.
 func (s *State) describeIncident(a *telemetry.Anomaly, v *anomaly.DeviceVerdict) {
 	shares := SharesOf(&s.row, func(i int) string { return s.sensorName(s.members[i]) })
-	if s.trends.on() {
+	if !s.replaysWithoutTrends() {
 		Describe(a, v, s.row.Evidence(), s.sensorName(s.row.Evidence().Sensor), shares)
 		return
 	}
@@ -417,16 +355,13 @@ func (s *State) excuse(dev uint32, a *telemetry.Anomaly) {
 		return // no detector has raised it
 	}
 	cause := anomaly.CauseOf(a.Cause)
-	if !s.converted() {
-		s.joints.At(dev).Excuse(cause)
+	if s.replaysEarlierDetectors() {
+		s.earlierExcuse(dev, a.Sensor, cause)
+		return
 	}
 	for n := range s.devices.EachSeries(dev) {
-		switch {
-		case s.sensorName(n) != a.Sensor:
-		case s.converted():
+		if s.sensorName(n) == a.Sensor {
 			s.detector.Expect(s.sensor(n), cause, a.Value-a.Expected)
-		default:
-			s.series.at(n).Excuse(cause)
 		}
 	}
 }

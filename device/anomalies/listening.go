@@ -1,8 +1,6 @@
 package anomalies
 
-import "github.com/sluice-iot/sluice/internal/lib/feature"
-
-// listening tells an outage of the shard from a change of its leader, from feature.Version12 on. Only an outage restarts the wait
+// listening tells an outage of the shard from a change of its leader. Only an outage restarts the wait
 // for a device that reports rarely. While the shard has such a device, its leaders record the time at regular intervals.
 type listening struct {
 	since   int64 // the end of the latest outage
@@ -33,5 +31,5 @@ func (s *State) silentAt(w *watch, lastSeen, since int64) int64 {
 }
 
 func (s *State) reportsRarely(w *watch) bool {
-	return s.level >= feature.Version12 && w.heard() >= silentHeard && silentFactor*w.gap() > leaderWaitMax
+	return !replaysWithoutListening(s.level) && w.heard() >= silentHeard && silentFactor*w.gap() > leaderWaitMax
 }

@@ -69,7 +69,7 @@ func (s *State) undoNormal(at device.At, a *alert) bool {
 
 // mutes reports whether an alert must stay listed, so that its mark can be withdrawn.
 func (s *State) mutes(a *alert) bool {
-	if !a.Normal || a.section != ruled || s.level < feature.Version13 || s.Muting == nil {
+	if !a.Normal || a.section != ruled || replaysWithoutRuleMuting(s.level) || s.Muting == nil {
 		return false
 	}
 	dev, known := s.devices.Find(a.Device)

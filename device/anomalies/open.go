@@ -6,16 +6,12 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// typed reports whether the shard keeps typed alerts.
-func (s *State) typed() bool { return s.level >= feature.Alerting }
-
 // open lists a new alert, with the attributes of its device.
 func (s *State) open(a alert) *alert {
-	if dev, known := s.devices.Find(a.Device); known && s.typed() {
+	if dev, known := s.devices.Find(a.Device); known && !s.replaysWithoutTypes() {
 		a.Attributes = s.attributesFor(dev, &a)
 	}
 	return s.add(a)
@@ -32,7 +28,7 @@ func (s *State) add(a alert) *alert {
 		a.number = s.alerts.next
 		s.alerts.next++
 	}
-	if s.typed() {
+	if !s.replaysWithoutTypes() {
 		a.Anomaly = a.Typed()
 	} else {
 		s.alerts.evictNumbered()
@@ -66,21 +62,6 @@ func (s *State) valueAt(dev uint32, key string, time int64) (value string) {
 	return value
 }
 
-// beginTypes converts the alerts of earlier levels.
-func (s *State) beginTypes() {
-	for a := range s.alerts.all {
-		if a.Kind != "" {
-			continue
-		}
-		s.alerts.count(a, false, false)
-		a.Anomaly = a.Typed()
-		if dev, known := s.devices.Find(a.Device); known && a.Closed == 0 {
-			a.Attributes = s.attributesFor(dev, a)
-		}
-		s.alerts.account(a)
-	}
-}
-
 // close ends an open alert at a time of its device.
 func (s *State) close(at device.At, a *alert, time int64) {
 	a.Closed = cmp.Or(max(a.Opened, time), 1) // history may be from 1970, but 0 means open
@@ -90,7 +71,7 @@ func (s *State) close(at device.At, a *alert, time int64) {
 // normalNamed marks an alert as normal that no detector of this shard has raised.
 func (s *State) normalNamed(at device.At, a *alert) {
 	if a.Normal = true; a.Closed == 0 {
-		if s.level >= feature.Version13 {
+		if !replaysWithoutNormalEndReason(s.level) {
 			a.EndReason = telemetry.EndNewNormal
 		}
 		s.close(at, a, at.Now)

@@ -49,7 +49,7 @@ func (s *State) Mute(at device.At, dev uint32) {
 	s.Close(at, w.silent)
 	w.alert, w.silent = 0, 0
 	id := s.devices.Devices.Peek(dev).ID
-	if s.trends.on() {
+	if !s.replaysWithoutTrends() {
 		s.Close(at, s.trends.earlier[dev])
 		delete(s.trends.earlier, dev)
 		s.withhold(dev) // the latest alert,

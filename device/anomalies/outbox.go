@@ -26,10 +26,10 @@ const (
 // enqueue leaves room for both events of every alert of a flood, so that a failover loses none.
 func (s *State) enqueue(e Event) {
 	limit := outboxMax
-	if s.typed() || s.alerts.counts[ruled].listed > 0 {
+	if !s.replaysWithoutTypes() || s.alerts.counts[ruled].listed > 0 {
 		limit += 2 * RuleAlertsMax
 	}
-	if s.typed() { // add would scan a full outbox for every event
+	if !s.replaysWithoutTypes() { // add would scan a full outbox for every event
 		s.outbox = s.outbox[max(0, len(s.outbox)+1-limit):]
 	}
 	s.outbox.add(e, limit)

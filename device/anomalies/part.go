@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// Alert groups replace the alerts of devices only below feature.Alerting. See summary.go for later levels.
+// Alert groups replace the alerts of devices only in a replay without types. See summary.go.
 
 // part counts the anomalies that open among the devices of one model: many at about the same time
 // have one reason (a firmware release, the weather), and become one anomaly, that of an alert group.
@@ -48,8 +48,6 @@ const (
 // GroupOf is the device id of the anomaly of an alert group.
 func GroupOf(model string) string { return groupPrefix + model }
 
-func ofGroup(a *telemetry.Anomaly) bool { return strings.HasPrefix(a.Device, groupPrefix) }
-
 // counted counts an anomaly that opens on a device and reports whether it is part of a group, so
 // that it is not raised by itself.
 func (s *State) counted(at device.At, pos int, dev uint32, e *block.Entry, v *anomaly.DeviceVerdict) bool {
@@ -69,7 +67,7 @@ func (s *State) counted(at device.At, pos int, dev uint32, e *block.Entry, v *an
 		if p.count%partLeast != 0 || int(p.count)*partShare < s.peers(p.model) {
 			return false
 		}
-		p.alert = s.openGroup(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-w%d", s.shard, at.Index, pos), Device: GroupOf(p.model), Opened: e.Time}, s.summarizes())
+		p.alert = s.openGroup(telemetry.Anomaly{ID: fmt.Sprintf("%d-%d-w%d", s.shard, at.Index, pos), Device: GroupOf(p.model), Opened: e.Time}, !s.replaysWithoutSummaries())
 		a = s.alerts.at(p.alert)
 		s.describeIncident(&a.Anomaly, v)
 		s.describePart(a, p)
@@ -83,19 +81,6 @@ func (s *State) counted(at device.At, pos int, dev uint32, e *block.Entry, v *an
 		s.changedPart(at, p, anomaly.Updated)
 	}
 	return true
-}
-
-// precedes notes the anomaly of a device that may turn out to be the beginning of a part. Until that
-// is likely to be known, only event streams hear of it.
-func (s *State) precedes(dev uint32, seq uint64, received int64) {
-	p := s.partOf(s.modelOf(dev))
-	if p == nil || len(p.first) == partFirst {
-		return
-	}
-	p.first = append(p.first, seq)
-	if s.grouping {
-		s.hold(seq, Receivers, received+holdFor)
-	}
 }
 
 // fold makes the anomalies from before a part belong to it: they close, and are no longer listed by

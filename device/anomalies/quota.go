@@ -49,7 +49,7 @@ const (
 // is added or deleted.
 func (s *State) RoomFor(device, rule string, severity float64) Room {
 	switch {
-	case s.typed():
+	case !s.replaysWithoutTypes():
 		return s.room(quota{telemetry.AlertRule, device, rule}, severity)
 	case s.alerts.counts[ruled].active >= RuleAlertsMax:
 		return ShardFull
@@ -85,11 +85,6 @@ func (s *State) room(q quota, severity float64) Room {
 	return HasRoom
 }
 
-// oldestDone returns up to n alerts of a section that may leave the list.
-func (l *alerts) oldestDone(in section, n int) []*alert {
-	return l.oldestDoneExcept(in, n, func(*alert) bool { return false })
-}
-
 func (l *alerts) oldestDoneExcept(in section, n int, kept func(*alert) bool) (list []*alert) {
 	for a := range l.in(in) {
 		if len(list) >= n {
@@ -106,7 +101,7 @@ func (l *alerts) oldestDoneExcept(in section, n int, kept func(*alert) bool) (li
 func (s *State) prune() {
 	l := &s.alerts
 	for in := range sections {
-		if !s.typed() && in != ruled {
+		if s.replaysWithoutTypes() && in != ruled {
 			continue
 		}
 		surplus := l.oldestDoneExcept(in, l.counts[in].listed-l.counts[in].active-doneKept[in], s.mutes)

@@ -1,7 +1,5 @@
 package anomalies
 
-import "github.com/sluice-iot/sluice/internal/lib/feature"
-
 // A device is silent when it has sent nothing for SilentAfter. Queries, the diagnosis and the console all use that. The detector
 // alerts only for a silent device, and waits longer if its own measurement is longer or incomplete.
 
@@ -48,5 +46,5 @@ func (s *State) Silent(dev uint32, now int64) bool {
 
 // excused reports whether a declared interval explains a gap that is unusual for the device.
 func (s *State) excused(dev uint32, now int64) bool {
-	return s.level >= feature.Version13 && now-s.devices.Devices.Peek(dev).LastSeen <= s.declaredSilence(dev)
+	return !replaysWithoutDeclaredSilence(s.level) && now-s.devices.Devices.Peek(dev).LastSeen <= s.declaredSilence(dev)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -24,13 +23,13 @@ const (
 	versionUnrounded = 1
 	Version          = 2 // detectors of series are packed
 	VersionAcks      = 3 // written only while an anomaly is acknowledged
-	VersionLasting   = 4 // from feature.Prediction on
-	VersionTyped     = 5 // from feature.Alerting on
-	VersionFlat      = 6 // in checkpoints, from feature.Efficiency on
+	VersionLasting   = 4
+	VersionTyped     = 5
+	VersionFlat      = 6 // in checkpoints
 
 	// VersionGraded is added to each of the last three versions if grading follows their sections.
 	VersionGraded = 3
-	// VersionTracked is added to those if the keys of the faults follow, from feature.Version13 on.
+	// VersionTracked is added to those if the keys of the faults follow.
 	VersionTracked = 3
 )
 
@@ -62,9 +61,9 @@ type State struct {
 	target     float64           // of the detector, 0 the default
 	endAfter   time.Duration     // of the detector
 	ranges     ranges
-	watches    device.Column[watch]          // by device
-	joints     optional[anomaly.DeviceState] // by device, until Convert
-	incidents  optional[anomaly.Incident]    // by device, from then on
+	watches    device.Column[watch]       // by device
+	joints     optional[earlierJoint]     // by device, until Convert
+	incidents  optional[anomaly.Incident] // by device, from then on
 	series     detectors
 	trends     trends
 	candidates candidates
@@ -96,9 +95,8 @@ func New(shard telemetry.ShardID, detector *anomaly.Detector, devices *device.Re
 	s := &State{shard: shard, devices: devices, attributes: attributes, usual: detector, detector: detector.Unrounded(), alerts: newAlerts()}
 	s.Muted = func(string) bool { return false }
 	s.Edge = &Edge{s: s, devices: map[uint32]*edgeDevice{}}
-	s.series.unrounded = new(device.Column[anomaly.State])
+	s.beginEarlierDetectors()
 	devices.PerDevice(&s.watches)
-	s.joints.begin(0)
 	devices.PerDevice(&s.joints)
 	devices.PerDevice(&s.incidents)
 	devices.PerSeries(&s.series)
@@ -127,7 +125,7 @@ func (s *State) Tick(at device.At, since int64) {
 	}
 	if since > 0 {
 		s.applySilence(at, since)
-		if s.level >= feature.Version12 {
+		if !replaysWithoutListening(s.level) {
 			s.listening = s.listening.at(at.Now, since)
 		}
 	}
@@ -166,36 +164,27 @@ func (s *State) PutBackDevice(dev uint32, now int64, series []uint32) {
 	if w.gap() > now-s.devices.Devices.Peek(dev).FirstSeen { // the jump itself: its rate is learned anew
 		w.learn(0, 0)
 	}
-	if s.converted() {
-		s.incidents.At(dev).PutBack(now)
+	if s.replaysEarlierDetectors() {
+		s.earlierPutBack(dev, now, series)
 		return
 	}
-	s.joints.At(dev).PutBack(now)
-	if s.trends.on() {
-		s.trends.devices.At(dev).PutBack(now)
-	}
-	for _, n := range series {
-		s.series.putBack(n, now)
-	}
+	s.incidents.At(dev).PutBack(now)
 }
 
 // Prefetch asks for the memory of what is known of a device, PrefetchSeries for that of a series.
 func (s *State) Prefetch(dev uint32) {
 	device.Prefetch(s.watches.Peek(dev))
-	if s.converted() {
-		device.Prefetch(s.incidents.Peek(dev))
+	if s.replaysEarlierDetectors() {
+		s.earlierPrefetch(dev)
 		return
 	}
-	device.Prefetch(s.joints.Peek(dev))
-	if s.trends.on() {
-		device.Prefetch(s.trends.devices.Peek(dev))
-	}
+	device.Prefetch(s.incidents.Peek(dev))
 }
 
 // PrefetchSeries is Prefetch for the detectors of n series from first on.
 func (s *State) PrefetchSeries(first, n uint32) {
 	s.series.column().Prefetch(first, n)
-	if s.trends.on() {
+	if !s.replaysWithoutTrends() {
 		s.trends.series.Prefetch(first, n)
 	}
 }
@@ -211,39 +200,16 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 
 // View implements device.Component.
 func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
-	arithmetic, version := uint64(anomaly.Version), uint64(Version)
-	if s.converted() {
-		arithmetic = anomaly.VersionSeries
-	} else if s.series.packed == nil {
-		arithmetic, version = anomaly.VersionUnrounded, versionUnrounded
+	if s.replaysWithoutTypes() || s.replaysEarlierDetectors() {
+		return s.earlierView()
 	}
-	b := wire.AppendUint(nil, arithmetic)
+	b := wire.AppendUint(nil, anomaly.VersionSeries)
 	b = s.ranges.append(wire.AppendFloat(b, s.target))
-	if s.converted() {
-		b = appendSensorSettings(b, s.sensorSettings)
-	}
-	b = wire.AppendBool(b, s.grouping)
-	if !s.typed() {
-		b = s.alerts.appendNumbered(b)
-	}
+	b = wire.AppendBool(appendSensorSettings(b, s.sensorSettings), s.grouping)
 	b = s.appendGroups(s.appendParts(s.appendHeld(s.outbox.append(b))))
-	v := &view{s: s, head: b, watches: s.watches.View(), jointsOf: s.joints.Column, series: s.series.view()}
-	if !s.converted() {
-		v.joints = s.joints.View()
-	}
-	v.grading = s.viewGrading()
-	if s.typed() {
-		v.list, v.trends = s.alerts.view(), s.viewTrends()
-		return v, v.version(VersionTyped)
-	}
-	v.head, v.acks = s.alerts.appendNamed(b), s.encodeAcks()
-	if len(v.acks) > 0 {
-		version = VersionAcks
-	}
-	if s.trends.on() {
-		v.trends, version = s.viewTrends(), VersionLasting
-	}
-	return v, v.version(version)
+	v := &view{s: s, head: b, watches: s.watches.View(), series: s.series.view(), grading: s.viewGrading()}
+	v.list, v.trends = s.alerts.view(), s.viewTrends()
+	return v, v.version(VersionTyped)
 }
 
 func (v *view) version(base uint64) uint64 {
@@ -258,15 +224,15 @@ func (v *view) version(base uint64) uint64 {
 
 type view struct {
 	s        *State
-	list     *listView // nil below feature.Alerting
+	list     *listView // nil in the replay of some earlier levels
 	head     []byte
 	acks     []byte
 	watches  device.ColumnView[watch]
-	joints   device.ColumnView[anomaly.DeviceState]
-	jointsOf *device.Column[anomaly.DeviceState] // nil after Convert
+	joints   device.ColumnView[earlierJoint]
+	jointsOf *device.Column[earlierJoint] // nil after Convert
 	series   device.View
-	trends   *trendsView  // nil below feature.Prediction
-	grading  *gradingView // nil below feature.Version12
+	trends   *trendsView  // nil in the replay of some earlier levels
+	grading  *gradingView // nil in the replay of some earlier levels
 }
 
 // Release implements device.View.
@@ -306,24 +272,10 @@ func (v *view) Write(w device.Writer) error {
 	if err := v.writeHead(w); err != nil {
 		return err
 	}
-	if v.jointsOf == nil {
-		return v.writeConverted(w, false)
+	if v.jointsOf != nil {
+		return v.earlierWrite(w)
 	}
-	var joint anomaly.DeviceState // a copy, because encoding writes back what it has read
-	err := w.Records(v.watches.Len(), func(b []byte, dev uint32) []byte {
-		joint = *v.joints.At(dev)
-		return anomaly.AppendDevice(v.watches.At(dev).append(b), &joint)
-	}, func(dev uint32) {
-		v.watches.Pass(dev)
-		v.joints.Pass(dev)
-	})
-	if err != nil {
-		return err
-	}
-	if err := v.series.Write(w); err != nil || v.trends == nil {
-		return err
-	}
-	return v.trends.write(w, v.trends.writeSeries)
+	return v.writeConverted(w, false)
 }
 
 // Restore implements device.Component.
@@ -358,13 +310,13 @@ func (s *State) restore(version uint64, r device.Reader) error {
 		if err := CheckVersion(arithmetic); err != nil {
 			return err
 		}
-		if converted := arithmetic == anomaly.VersionSeries; converted != s.converted() {
+		if converted := arithmetic == anomaly.VersionSeries; converted == s.replaysEarlierDetectors() {
 			s.allocate(converted)
 		}
 		if err := s.ReadSettings(in); err != nil {
 			return err
 		}
-		if s.converted() {
+		if !s.replaysEarlierDetectors() {
 			s.sensorSettings = readSensorSettings(in)
 		}
 		s.grouping = in.Bool()
@@ -384,19 +336,10 @@ func (s *State) restore(version uint64, r device.Reader) error {
 	if err != nil {
 		return err
 	}
-	if s.converted() {
-		return s.restoreConverted(r, version == VersionFlat)
+	if s.replaysEarlierDetectors() {
+		return s.earlierRestore(version, r)
 	}
-	if version == VersionFlat {
-		return s.restoreFlat(r)
-	}
-	if err := r.Records("per-device anomaly state", s.watches.Len(), s.ReadDevice); err != nil {
-		return err
-	}
-	if err := r.Records("detectors", s.devices.Series.Len(), s.ReadSeries); err != nil || version < VersionLasting {
-		return err
-	}
-	return s.restoreTrends(r, s.trends.readSeries)
+	return s.restoreConverted(r, version == VersionFlat)
 }
 
 // CheckVersion refuses the state of detectors that this program does not know.
@@ -413,19 +356,3 @@ func (s *State) ReadSettings(in *wire.Reader) error {
 	}
 	return s.ranges.decode(in)
 }
-
-// ReadDevice reads what is known of a device.
-func (s *State) ReadDevice(in *wire.Reader, dev uint32) error {
-	if err := s.watches.At(dev).decode(in); err != nil {
-		return err
-	}
-	rest, err := anomaly.DecodeDevice(in.Rest(), s.joints.At(dev))
-	if err != nil {
-		return err
-	}
-	in.Bytes(in.Len() - len(rest))
-	return in.Err()
-}
-
-// ReadSeries reads the detector of a series.
-func (s *State) ReadSeries(in *wire.Reader, n uint32) error { return s.series.read(in, n) }

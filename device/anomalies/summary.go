@@ -1,14 +1,9 @@
 package anomalies
 
-import (
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/telemetry"
-)
+import "github.com/sluice-iot/sluice/telemetry"
 
-// From feature.Version11, alert groups and their parts are summaries. A summary replaces no alert of a device, is neither
+// Alert groups and their parts are summaries. A summary replaces no alert of a device, is neither
 // listed nor stored, and only MQTT subscribers get its events.
-
-func (s *State) summarizes() bool { return s.level >= feature.Version11 }
 
 // openGroup lists the anomaly of an alert group or of a part.
 func (s *State) openGroup(a telemetry.Anomaly, summary bool) uint64 {

@@ -11,7 +11,7 @@ import (
 // events that wait for their delivery.
 func (s *State) Take(from device.Component, m *device.Move) {
 	other := from.(*State)
-	if s.converted() != other.converted() { // one shard has not applied the feature level yet
+	if s.replaysEarlierDetectors() != other.replaysEarlierDetectors() { // one shard has not applied the feature level yet
 		s.Convert()
 		other.Convert()
 	}
@@ -83,7 +83,7 @@ func (s *State) keep(old *State, m *device.Move) {
 func (s *State) takeAlerts(other *State, m *device.Move) {
 	m.Anomalies = map[uint64]uint64{}
 	for a := range other.alerts.in(numbered) {
-		full := !s.typed() && s.alerts.next-s.alerts.base >= alertsMax
+		full := s.replaysWithoutTypes() && s.alerts.next-s.alerts.base >= alertsMax
 		if other.keyed(a.number) && m.Has(a.Device) && !(full && a.done() && a.waits == 0) {
 			m.Anomalies[a.number] = s.takeAlert(*a, m).number
 		}
@@ -107,7 +107,7 @@ func (s *State) takeNamed(from *alerts, m *device.Move) {
 			s.takeAlert(*a, m)
 		}
 	}
-	if !s.typed() {
+	if s.replaysWithoutTypes() {
 		s.alerts.trimFindings(FindingsMax)
 	}
 	s.prune()

@@ -7,10 +7,9 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// trends are what the detectors know of slow and lasting faults. They exist from feature.Prediction on.
+// trends are what the detectors know of slow and lasting faults.
 type trends struct {
 	devices optional[anomaly.DeviceTrend]
 	series  optional[anomaly.Trend]
@@ -63,13 +62,13 @@ func (t *trends) begin(g *device.Registry) {
 }
 
 func (s *State) sensor(n uint32) anomaly.Sensor {
-	if s.converted() {
-		return anomaly.Sensor{
-			ID: n, Series: s.series.current.At(n), Trend: s.trends.series.At(n), MinChange: s.minChange(n),
-			Candidates: &s.candidates.Candidates, Departures: s.grading.departures, Range: s.grading.rangeOf(n),
-		}
+	if s.replaysEarlierDetectors() {
+		return s.earlierSensor(n)
 	}
-	return anomaly.Sensor{ID: n, Packed: s.series.packed.At(n), Trend: s.trends.series.At(n)}
+	return anomaly.Sensor{
+		ID: n, Series: s.series.current.At(n), Trend: s.trends.series.At(n), MinChange: s.minChange(n),
+		Candidates: &s.candidates.Candidates, Departures: s.grading.departures, Range: s.grading.rangeOf(n),
+	}
 }
 
 // deviceSensors are the series of one device.
@@ -94,33 +93,6 @@ func (s *State) sensorsOf(dev uint32) *deviceSensors {
 	return &s.sensors
 }
 
-// finishLasting ends a message, and sees to the earlier anomaly of its device.
-func (s *State) finishLasting(at device.At, dev uint32, e *block.Entry) (v anomaly.DeviceVerdict) {
-	if s.converted() {
-		v = s.detector.FinishIncident(s.incidents.At(dev), &s.row, s.sensorsOf(dev), e.Time)
-	} else {
-		v = s.detector.FinishLasting(s.joints.At(dev), s.trends.devices.At(dev), &s.row, s.sensorsOf(dev), e.Time)
-	}
-	if v.Alert == anomaly.None && v.Earlier == anomaly.None {
-		return v
-	}
-	w := s.watches.At(dev)
-	s.explainEnd(s.alerts.at(w.alert), v.End)
-	if v.Earlier != anomaly.None {
-		s.explainEnd(s.alerts.at(s.trends.earlier[dev]), v.EarlierEnd)
-		s.closeAt(at, s.trends.earlier[dev], e.Time)
-		delete(s.trends.earlier, dev)
-	}
-	if v.Earlier == anomaly.Opened && w.alert != 0 {
-		s.trends.earlier[dev], w.alert = w.alert, 0
-	}
-	if v.Alert == anomaly.Opened { // it replaces one that is still open
-		s.closeAt(at, w.alert, e.Time)
-		w.alert = 0
-	}
-	return v
-}
-
 // promote makes the earlier anomaly of a device, if it has one, the latest.
 func (s *State) promote(dev uint32) {
 	s.watches.At(dev).alert = s.trends.earlier[dev]
@@ -129,13 +101,12 @@ func (s *State) promote(dev uint32) {
 
 // withhold tells the detectors that the latest alert of a device has no anomaly.
 func (s *State) withhold(dev uint32) {
-	if s.converted() {
-		s.incidents.At(dev).Withhold(s.sensorsOf(dev))
-		s.promote(dev)
-	} else if s.trends.on() {
-		s.trends.devices.At(dev).Withhold(s.sensorsOf(dev))
-		s.promote(dev)
+	if s.replaysEarlierDetectors() {
+		s.earlierWithhold(dev)
+		return
 	}
+	s.incidents.At(dev).Withhold(s.sensorsOf(dev))
+	s.promote(dev)
 }
 
 // accept ends the alert behind an open anomaly, and reports whether it had a lasting fault, which is now the new normal.
@@ -145,13 +116,13 @@ func (s *State) accept(dev uint32, seq uint64) (lasting bool) {
 		return key != 0 && s.detector.AcceptAlert(s.incidents.At(dev), s.sensorsOf(dev), key)
 	}
 	earlier := seq == s.trends.earlier[dev]
-	if !s.trends.on() || !earlier && seq != s.watches.Peek(dev).alert {
+	if s.replaysWithoutTrends() || !earlier && seq != s.watches.Peek(dev).alert {
 		return false
 	}
-	if s.converted() {
-		lasting = s.detector.AcceptIncident(s.incidents.At(dev), s.sensorsOf(dev), earlier)
-	} else {
+	if s.replaysEarlierDetectors() {
 		lasting = s.detector.Accept(s.trends.devices.At(dev), s.sensorsOf(dev), earlier)
+	} else {
+		lasting = s.detector.AcceptIncident(s.incidents.At(dev), s.sensorsOf(dev), earlier)
 	}
 	if earlier {
 		delete(s.trends.earlier, dev)
@@ -162,7 +133,7 @@ func (s *State) accept(dev uint32, seq uint64) (lasting bool) {
 }
 
 func (s *State) takeTrends(other *State, m *device.Move) {
-	if !s.trends.on() || !other.trends.on() {
+	if s.replaysWithoutTrends() || other.replaysWithoutTrends() {
 		return
 	}
 	for _, dev := range m.Devices {
@@ -188,10 +159,10 @@ type trendsView struct {
 
 func (s *State) viewTrends() *trendsView {
 	v := &trendsView{series: s.trends.series.View(), backlogs: s.backlogs.view()}
-	if s.converted() {
-		v.devices = &columnView[anomaly.Incident]{s.incidents.Column, s.incidents.View(), anomaly.AppendIncident}
-	} else {
+	if s.replaysEarlierDetectors() {
 		v.devices = &columnView[anomaly.DeviceTrend]{s.trends.devices.Column, s.trends.devices.View(), anomaly.AppendDeviceTrend}
+	} else {
+		v.devices = &columnView[anomaly.Incident]{s.incidents.Column, s.incidents.View(), anomaly.AppendIncident}
 	}
 	for i := range s.parts {
 		v.head = wire.AppendBool(wire.AppendInt(v.head, s.parts[i].lasting), s.parts[i].closed)
@@ -257,7 +228,7 @@ func (s *State) restoreTrends(r device.Reader, readSeries func(device.Reader) er
 		return err
 	}
 	err = r.BorrowedRecords("device trends", s.watches.Len(), func(in *wire.Reader, dev uint32) error {
-		if s.converted() {
+		if !s.replaysEarlierDetectors() {
 			rest, err := anomaly.DecodeIncident(in.Rest(), s.incidents.At(dev))
 			return skipTo(in, rest, err)
 		}

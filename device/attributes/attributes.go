@@ -9,7 +9,6 @@ import (
 	"unsafe"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/prefetch"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -59,7 +58,7 @@ type attribute struct {
 	origin origin
 	value  string
 	time   int64 // for which it is known to have the value; 0 if that is not known
-	since  int64 // when it got the value; 0 below feature.Safeguards
+	since  int64 // when it got the value
 }
 
 // New returns the component before the first attribute.
@@ -201,11 +200,9 @@ func (s *State) PutBack(dev uint32, now int64) {
 
 // View implements device.Component.
 func (s *State) View(_ sync.Locker, level uint32) (device.View, uint64) {
-	version := uint64(1)
-	if level >= feature.Safeguards {
-		version = VersionHistory
-	} else if level >= feature.Analytics {
-		version = versionChurn
+	version := uint64(VersionHistory)
+	if replaysWithoutHistory(level) {
+		version = earlierVersion(level)
 	}
 	return &view{s, s.lists.View(), version}, version
 }

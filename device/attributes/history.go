@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -188,7 +187,7 @@ func (s *State) recordChange(l *list, a, old *attribute, e *block.Entry) {
 
 // recordPut records the difference between a device's attributes and those before a put.
 func (s *State) recordPut(at device.At, dev uint32, before list, received int64) {
-	if at.Level < feature.Safeguards {
+	if replaysWithoutHistory(at.Level) {
 		return
 	}
 	l := s.lists.At(dev)
@@ -212,22 +211,6 @@ func (s *State) recordPut(at device.At, dev uint32, before list, received int64)
 		}
 		t.end(received, value)
 		s.keep(l, t, historyBytesMax)
-	}
-}
-
-// BeginHistory marks the time before now as unknown for all attributes. The shard calls it on reaching feature.Safeguards.
-func (s *State) BeginHistory(now int64) {
-	for dev := range s.lists.Len() {
-		if s.Len(dev) == 0 {
-			continue
-		}
-		l := s.lists.At(dev)
-		if s.lists.Shared() {
-			l.of = slices.Clone(l.of)
-		}
-		for i := range l.of {
-			l.of[i].since, l.of[i].origin = now, originUnknown
-		}
 	}
 }
 

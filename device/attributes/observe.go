@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -54,18 +53,18 @@ func (s *State) Observe(at device.At, dev uint32, e *block.Entry, b *block.Block
 		return
 	}
 	time, now := int64(0), true
-	if at.Level >= feature.Times {
+	if !replaysWithoutTimes(at.Level) {
 		time, now = describes(e)
 	}
-	recording, reported := at.Level >= feature.Safeguards, reportTime(e)
+	recording, reported := !replaysWithoutHistory(at.Level), reportTime(e)
 	l, shared := s.lists.At(dev), s.lists.Viewed(dev)
 	for i, a := range attributes {
 		key, value := s.block.keys[a.Key], b.Values[a.Value]
 		if key == device.None {
-			if at.Level >= feature.Safeguards && telemetry.IsFullName(b.Keys[a.Key]) {
+			if !replaysWithoutFullNames(at.Level) && telemetry.IsFullName(b.Keys[a.Key]) {
 				continue
 			}
-			if at.Level >= feature.Safeguards && !s.hasRoom(at.Level, l, b.Keys[a.Key], value) {
+			if !replaysWithoutNameLimit(at.Level) && !s.hasRoom(at.Level, l, b.Keys[a.Key], value) {
 				if _, known := s.devices.Known(b.Keys[a.Key]); !known { // an ignored name must not be interned
 					s.ignored = true
 					continue
@@ -117,7 +116,7 @@ func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *
 	current := old
 	if old != nil {
 		before = new(*old)
-		if at.Level >= feature.Analytics {
+		if !replaysWithoutChurn(at.Level) {
 			old.churn = old.churn.changed()
 		}
 		old.value, old.time = to.value, to.time
@@ -125,18 +124,17 @@ func (s *State) change(at *device.At, l *list, old *attribute, to attribute, e *
 	} else if l.set(at.Serial(), to.key, s.devices.Names(), to.value, to.time, s.hasRoom(at.Level, l, s.devices.Name(to.key), to.value)) {
 		current = l.find(0, to.key)
 	} else {
-		s.ignored = at.Level >= feature.Safeguards
+		s.ignored = !replaysWithoutNameLimit(at.Level)
 		return false
 	}
 	s.devices.Budget.Charge(growth(before, to.value))
-	if at.Level >= feature.Safeguards {
+	if !replaysWithoutHistory(at.Level) {
 		s.recordChange(l, current, before, e)
 	}
 	return true
 }
 
 // Ignored reports whether the last call of Observe skipped attributes because the device has too many.
-// It is false below feature.Safeguards.
 func (s *State) Ignored() bool { return s.ignored }
 
 func (s *State) announce(dev uint32, keys ...uint32) {

@@ -154,7 +154,7 @@ func (p *Put) Check() error {
 // Apply implements device.Component: the request is a [Put], the response its [Result].
 func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 	p, err := decodePut(request)
-	if err == nil && at.Level < feature.Units {
+	if err == nil && replaysWithoutUnitLimit(at.Level) {
 		err = telemetry.CheckAttributes(p.Attributes)
 	}
 	if err != nil {
@@ -182,7 +182,7 @@ func (s *State) put(at device.At, p *Put) Result {
 		res.Status = Created
 		dev = s.devices.Add(p.Device, p.Received)
 		s.devices.Devices.At(dev).LastSeen = p.Received
-		if at.Level >= feature.Operations { // as a replica does that reads the device from a snapshot
+		if !replaysWithoutSeenOnPut(at.Level) { // as a replica does that reads the device from a snapshot
 			s.devices.Seen(dev, p.Received)
 		}
 	}
@@ -226,7 +226,7 @@ func (s *State) replace(dev uint32, at device.At, p *Put) {
 // putTime is the time of attributes that an operator sets: that of the latest message of the device.
 // So its next message can change them, whatever its clock says, and older ones cannot.
 func (s *State) putTime(dev uint32, at device.At, p *Put) (latest int64) {
-	if at.Level < feature.Times {
+	if replaysWithoutTimes(at.Level) {
 		return 0
 	}
 	for _, a := range s.lists.Peek(dev).of {

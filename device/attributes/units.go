@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// From feature.Units on, the units of sensors have their own limit, so that a large meter keeps all of them.
+// The units of sensors have their own limit, so that a large meter keeps all of them.
 const (
 	unitsMax     = telemetry.SensorsMax
 	unitBytesMax = 32
@@ -20,7 +19,7 @@ func isUnit(key, value string) bool {
 
 // hasRoom reports whether a device can have one more attribute.
 func (s *State) hasRoom(level uint32, l *list, key, value string) bool {
-	if len(l.of) < most || level < feature.Units || len(l.of) >= most+unitsMax {
+	if len(l.of) < most || replaysWithoutUnitLimit(level) || len(l.of) >= most+unitsMax {
 		return len(l.of) < most
 	}
 	units := 0

@@ -63,7 +63,7 @@ func (s *State) Apply(at device.At, request []byte) ([]byte, error) {
 		case !ok:
 		case !f.holds:
 			s.Lower(at, dev, f.rule)
-		case at.Level >= feature.Alerting: // see Watch.Superseded
+		case !replaysWithoutRuleEngine(at.Level): // see Watch.Superseded
 		case !s.Raised(dev, f.rule) && !s.anomalies.Muted(f.device):
 			if s.Lower(at, dev, f.rule); s.counts[f.rule] < RaisedMax {
 				a := telemetry.Anomaly{Device: f.device, Sensor: f.sensor, Severity: f.severity, Cause: anomalies.RulePrefix + f.rule, Value: f.value}

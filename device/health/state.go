@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -37,14 +36,14 @@ func New(devices *device.Registry, attributes *attributes.State, anomalies *anom
 // Sample takes the first reading of a series in a period. The registry still has the one before.
 func (s *State) Sample(at device.At, n uint32, time int64, x float64) {
 	series := s.devices.Series.Peek(n)
-	if m := s.meaningOf(series.Sensor); m.rank != 0 && at.Level >= feature.Management {
+	if m := s.meaningOf(series.Sensor); m.rank != 0 && !replaysWithoutHealth(at.Level) {
 		s.sample(series.Device, Part(m.part), int(m.rank), series.Sensor, time, x)
 	}
 }
 
 // SampleAttribute does the same for an attribute.
 func (s *State) SampleAttribute(at device.At, dev, key uint32, time int64, value string) {
-	if m := s.meaningOf(key); m.rank != 0 && at.Level >= feature.Management {
+	if m := s.meaningOf(key); m.rank != 0 && !replaysWithoutHealth(at.Level) {
 		if x, ok := number(value); ok {
 			s.sample(dev, Part(m.part), ofAttribute+int(m.rank), key, time, x)
 		}

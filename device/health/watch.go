@@ -27,7 +27,7 @@ type Devices interface {
 
 // Watch applies rules to the devices of a shard, for its leader. The zero value is ready; it is for one goroutine.
 type Watch struct {
-	// Superseded is set from feature.Alerting on, when the rule engine evaluates health rules. The Watch then only closes
+	// Superseded is set when the rule engine evaluates health rules. The Watch then only closes
 	// its earlier anomalies of rules that no longer exist.
 	Superseded bool
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Overdue asks for the devices that have not started an execution that was queued before a time. The answer is a list of their
-// IDs, which may be incomplete. It needs feature.Version13.
+// IDs, which may be incomplete.
 type Overdue struct {
 	Number uint64 // of the job
 	Before int64  // microseconds
@@ -52,7 +52,7 @@ func (s *State) overdue(lock sync.Locker, o *Overdue) (ids []string) {
 
 // endOverdue cancels rather than times out: the device has not failed, so nothing is retried, aborted or rolled back.
 func (s *State) endOverdue(at device.At, r *EndOverdue) (ended int, _ error) {
-	if len(r.Devices) > ReviewMax || at.Level < feature.Version13 {
+	if len(r.Devices) > ReviewMax || replaysWithoutOverdueEnds(at.Level) {
 		return 0, fmt.Errorf("end %d executions at feature level %d: %w", len(r.Devices), at.Level, device.ErrInvalid)
 	}
 	j, _ := s.numbered(r.Number)

@@ -37,7 +37,7 @@ type State struct {
 	// WithheldBefore returns a time, or 0. Devices are not offered the jobs that were created before it. It may be nil.
 	WithheldBefore func() int64
 
-	// Budget may be nil. Jobs are charged to it from feature.Version13 on.
+	// Budget may be nil. Jobs are charged to it.
 	Budget *device.Budget
 
 	fleet  *targets.Fleet

@@ -118,7 +118,7 @@ const (
 	byRetirement
 	byAttribute
 	byHavingIt
-	byWaiting // from feature.Version13 on
+	byWaiting
 )
 
 var causeTexts = [...]string{

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -80,7 +79,7 @@ func (q *State) NoteAt(at device.At, id string, received int64, reason string) {
 func (q *State) push(level uint32, item Message) {
 	q.items = append(q.items, item)
 	q.bytes += item.size()
-	if level >= feature.FairQuarantine {
+	if !replaysWithoutFairEviction(level) {
 		q.makeRoom(level)
 	}
 	for len(q.items) > most || q.bytes > bytesMax && len(q.items) > 1 {

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// SummaryQuery asks for a Summary. It needs feature.Version11, because earlier versions respond with all messages.
+// SummaryQuery asks for a Summary.
 type SummaryQuery struct {
 	ID    string // a device, or a level of the topic; "" is all
 	Limit int

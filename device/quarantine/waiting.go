@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,13 +33,13 @@ func IsWaiting(reason string) bool {
 const invalidDevicePrefix = "device id does not match "
 
 // IsWaitingOn is like IsWaiting, but also knows the topics such as devices/SITE/ID/telemetry, which are invalid only until a
-// mapping covers them. Replicas use it from feature.Version13.
+// mapping covers them.
 func IsWaitingOn(topic, reason string) bool {
 	return IsWaiting(reason) || strings.HasPrefix(reason, invalidDevicePrefix) && telemetry.ParseTopic(topic).Nested()
 }
 
 func (q *Message) waitsAt(level uint32) bool {
-	if level < feature.Version13 {
+	if replaysWithoutTopicWaits(level) {
 		return IsWaiting(q.Reason)
 	}
 	return IsWaitingOn(q.Topic, q.Reason)

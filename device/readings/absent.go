@@ -2,7 +2,6 @@ package readings
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -18,7 +17,7 @@ type Declarations interface {
 
 // isAbsent reports whether a sensor of the block records the absence of a value.
 func (s *State) isAbsent(sensor uint32) bool {
-	return s.scratch.marked(sensor) && s.scratch.keys[sensor].IsAbsent() && s.level >= feature.Version11
+	return s.scratch.marked(sensor) && s.scratch.keys[sensor].IsAbsent() && !replaysWithoutAbsences(s.level)
 }
 
 // endValue reports whether an absence ends the latest value of a sensor. Only then is it stored, so a sensor that is always null
@@ -28,7 +27,7 @@ func (s *State) endValue(dev uint32, sensor string, e *block.Entry) bool {
 		return false
 	}
 	text := s.States.Latest(dev, sensor)
-	if s.level >= feature.Version12 && e.Time < s.Newest(dev) && !e.NoTime {
+	if !replaysWithoutLateAbsences(s.level) && e.Time < s.Newest(dev) && !e.NoTime {
 		return s.endLate(dev, sensor, e)
 	}
 	if n := s.devices.FindSeries(dev, sensor); n != device.None {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/mutate"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -175,7 +174,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if (e.Quarantined >= 0 || !s.devices.Budget.Allows(device.FleetGrowth)) && s.Refuses(b, e) {
 		return refuse(e, p)
 	}
-	if e.Dup != (telemetry.DupKey{}) && at.Level >= feature.Version13 {
+	if e.Dup != (telemetry.DupKey{}) && !replaysWithoutRetryHorizon(at.Level) {
 		if e.Retry && !e.Relayed && b.PacketOf(e) == nil && s.dups.beyondHorizon(e.Dup, e.Received) {
 			refuse(e, p)
 			return telemetry.Unknown // a sender that still waits sends it again
@@ -203,7 +202,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 	if dev == device.None {
 		id, hash, known := b.Devices[e.Device], s.scratch.ahead.hashes[e.Device], false
 		if dev, known = s.devices.FindHashed(id, hash); !known {
-			if id == "" && at.Level >= feature.Safeguards { // the placeholder of a message that the leader refused
+			if id == "" && !replaysWithoutPlaceholders(at.Level) { // the placeholder of a message that the leader refused
 				return refuse(e, p)
 			}
 			if s.discards(id, e) {
@@ -213,7 +212,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		}
 		s.scratch.devices[e.Device] = dev
 	}
-	if m := b.BridgedOf(e); m != nil && at.Level >= feature.Version12 && s.replayed(dev, m, e, b) {
+	if m := b.BridgedOf(e); m != nil && !replaysWithoutBridgedRepeats(at.Level) && s.replayed(dev, m, e, b) {
 		return s.repeated(e, p)
 	}
 	w := s.windows.At(dev)
@@ -236,7 +235,7 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		}
 		s.devices.Seen(dev, e.Received)
 	}
-	if at.Level >= feature.Safeguards {
+	if !replaysWithoutFullNames(at.Level) {
 		s.FullNames.Observe(dev, e, b)
 	}
 	s.attributes.Observe(at, dev, e, b, s.changed)
@@ -338,7 +337,7 @@ func LaneOf(e *block.Entry) telemetry.Lane {
 
 // qualityOf returns the bits that all rows of a message have.
 func (s *State) qualityOf(at *device.At, e *block.Entry) (q telemetry.Quality) {
-	if e.Quiet && at.Level >= feature.Derived && s.HasConsumers() {
+	if e.Quiet && !replaysWithoutImportFlag(at.Level) && s.HasConsumers() {
 		q |= telemetry.QualityImported
 	}
 	if e.NoTime {

@@ -2,7 +2,6 @@ package readings
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
@@ -13,7 +12,7 @@ const arrivalSkewMax = 2_000_000
 // one of them may have the same timestamp, because stores order such readings by their receive times. The messages of
 // one publish share theirs, and the clocks of nodes differ.
 func (s *State) keepOrder(at *device.At, pos int, dev uint32, e *block.Entry, lastSeen int64) {
-	if at.Level < feature.Safeguards || e.Received > lastSeen || lastSeen-e.Received > arrivalSkewMax {
+	if replaysWithoutArrivalOrder(at.Level) || e.Received > lastSeen || lastSeen-e.Received > arrivalSkewMax {
 		return
 	}
 	if e.NoTime || e.Derived || e.Readings.From == e.Readings.To {

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -24,7 +23,7 @@ func (s *State) Fingerprint(dev uint32, d *telemetry.Deletion) {
 
 // afterDeletion settles a message that must not be stored because its device was deleted with its data; false for any other.
 func (s *State) afterDeletion(at device.At, d *telemetry.Deletion, e *block.Entry, b *block.Block, p *Applied) (telemetry.Outcome, bool) {
-	if s.level < feature.Fingerprints || e.NoTime || e.Received <= d.Received {
+	if replaysWithoutFingerprints(s.level) || e.NoTime || e.Received <= d.Received {
 		if d.Repeats(e.Time, e.Received, e.NoTime) {
 			return s.repeated(e, p), true
 		}
@@ -49,7 +48,7 @@ func (s *State) afterDeletion(at device.At, d *telemetry.Deletion, e *block.Entr
 
 // discard settles a message that must not create its device again. No device has sent the output of a model.
 func (s *State) discard(at device.At, id string, e *block.Entry, p *Applied) telemetry.Outcome {
-	if at.Level < feature.FairQuarantine || e.Derived {
+	if replaysWithoutDropNotes(at.Level) || e.Derived {
 		return s.repeated(e, p)
 	}
 	return s.noteDropped(at, strings.Clone(id), telemetry.ReasonUnregistered, e, p)

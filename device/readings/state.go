@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/device/tombstones"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -116,13 +115,10 @@ func (s *State) Tick(device.At, int64) {}
 // Raise is told when the shard reaches a feature level.
 func (s *State) Raise(level uint32) {
 	before := s.level
-	s.level, s.codec.coarse = level, level >= feature.Packed
+	s.level, s.codec.coarse = level, !replaysWithoutCoarseWindows(level)
 	s.States.Raise(level)
-	if before >= feature.Times || level < feature.Times {
-		return
-	}
-	for i := range s.windows.Len() {
-		s.windows.At(i).assume(&s.codec, s.devices.Devices.Peek(i).LastSeen)
+	if replaysWithoutTimes(before) && !replaysWithoutTimes(level) {
+		s.convertEarlierWindows()
 	}
 }
 
@@ -191,7 +187,7 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	}
 	// Only reading version 1 discards unused shapes.
 	native := s.codec.taken <= shapesMax-windowCountMask
-	return &view{s, b, s.dups.clone(), s.resends.Snapshot(), s.windows.View(), s.codec.shapes, s.level >= feature.Times, native}, 1
+	return &view{s, b, s.dups.clone(), s.resends.Snapshot(), s.windows.View(), s.codec.shapes, !replaysWithoutTimes(s.level), native}, 1
 }
 
 type view struct {

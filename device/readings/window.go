@@ -79,7 +79,7 @@ func (w *window) search(c *codec, t int64, identities []uint64, seen []bool) boo
 // coarseShift makes a time of receipt about a second coarse, see coarsened.
 const coarseShift = 20
 
-// coarsened is the time of receipt as a window keeps it from feature.Packed on: the next one that lies a multiple of
+// coarsened is the time of receipt as a window keeps it: the next one that lies a multiple of
 // 1<<coarseShift microseconds from the message's own time. It is never earlier, so no message leaves sooner for it.
 func coarsened(time, received int64) int64 { return received + (time-received)&(1<<coarseShift-1) }
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // prove is connect for a client that has to have the right to its id.
@@ -77,7 +75,7 @@ func (st *State) connect(c *Connect, own bool) (Status, []byte) {
 	s.since = st.now - c.Waited
 	s.identity, s.durable, s.expiry = c.Identity, c.Durable, c.Expiry
 	s.limits = limits{count: c.QueueMax, bytes: c.QueueBytes, age: c.QueueAge}
-	if st.level >= feature.Analytics {
+	if !replaysWithoutOverflow(st.level) {
 		s.limits.overflow = c.OverflowBytes
 	}
 	s.will, s.willDelay, s.willAt, s.endAt = pack(c.Will), c.WillDelay, 0, 0
@@ -148,7 +146,7 @@ func (st *State) leave(s *state) {
 		return
 	}
 	if !s.outlives() {
-		if st.fences() {
+		if !replaysWithoutFencing(st.level) {
 			st.ended.add(endedSession{xxhash.Sum64String(s.client), s.since})
 		}
 		st.end(s)

@@ -1,10 +1,6 @@
 package session
 
-import (
-	"container/heap"
-
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-)
+import "container/heap"
 
 // expiries is a heap of the items of a full queue that can expire. It is derived from the queue, and lets a full queue drop
 // a message without a search. It may also have items that have left the queue.
@@ -60,7 +56,7 @@ func (st *State) dropExpired(s *state) bool {
 		return false
 	}
 	st.touch(s)
-	if n := s.searchLength(); n < len(s.queue) && st.level < feature.Version13 {
+	if n := s.searchLength(); n < len(s.queue) && replaysWithoutFullExpiry(st.level) {
 		for i := range s.queue[:n] {
 			st.expire(s, &s.queue[i])
 		}

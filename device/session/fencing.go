@@ -3,7 +3,6 @@ package session
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/mutate"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
@@ -56,9 +55,6 @@ func (st *State) CheckStamp(s fence.Stamp) error {
 	return nil
 }
 
-// fences reports whether the shard tracks unsettled connections.
-func (st *State) fences() bool { return st.level >= feature.Version13 }
-
 // termOf returns the latest term in which a process can have confirmed a connection with this shard.
 func (st *State) termOf(o Owner) fence.Term {
 	latest := st.terms[o.Node]
@@ -73,7 +69,7 @@ func (st *State) termOf(o Owner) fence.Term {
 
 // leaveUnsettled records that operations of the session's connection may still be on their way.
 func (st *State) leaveUnsettled(s *state) {
-	if st.fences() && s.connected {
+	if !replaysWithoutFencing(st.level) && s.connected {
 		st.unsettled.add(unsettledConn{Ref: Ref{s.client, s.epoch}, owner: s.owner, at: st.now, hadWill: s.will != ""})
 	}
 }
@@ -115,7 +111,7 @@ func (st *State) confirm(ref Ref) Status {
 
 // reattach is attach, unless the connection's will has been published.
 func (st *State) reattach(s *state) Status {
-	if st.fences() && !s.connected {
+	if !replaysWithoutFencing(st.level) && !s.connected {
 		ref := Ref{s.client, s.epoch}
 		c, known := st.unsettled.get(ref)
 		if (!known || c.hadWill && s.will == "") && !mutate.On(mutate.AttachAfterWill) {
@@ -133,7 +129,7 @@ func (st *State) overtaken(c *Connect, s *state) bool {
 	if s != nil && s.connected && arrived < s.since && s.owner != (Owner{c.Node, c.NodeEpoch}) {
 		return true
 	}
-	if !st.fences() || mutate.On(mutate.LateConnect) {
+	if replaysWithoutFencing(st.level) || mutate.On(mutate.LateConnect) {
 		return false
 	}
 	if s != nil {

@@ -2,7 +2,6 @@ package session
 
 import (
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -24,7 +23,7 @@ func LastNotice(index uint64) uint64 { return (index+1)<<noticeBits - 1 }
 
 // Notify implements device.Notify: the durable sessions here have the notice at once, and it is among the effects.
 func (st *State) Notify(at device.At, n device.Notice) {
-	if at.Level >= feature.Version13 {
+	if !replaysWithoutNoticeLevel(at.Level) {
 		st.level = max(st.level, at.Level)
 	}
 	st.advance(at.Now)

@@ -123,11 +123,10 @@ type Connect struct {
 	QueueAge   int64
 	Will       *Message // nil is none; its Expires is an interval from when it is sent
 	WillDelay  int64
-	// Proof, if there is one, decides whether the client may have the id, see State.Admit. Every replica has to know
-	// it: feature.Credentials.
+	// Proof, if there is one, decides whether the client may have the id, see State.Admit.
 	Proof string
 	// OverflowBytes lets a fleet-wide subscriber exceed QueueMax and QueueBytes until all queues of the shard together
-	// have this size. It is ignored below feature.Analytics.
+	// have this size.
 	OverflowBytes int
 	// Sender belongs to the connection, and may be nil. It is not encoded.
 	Sender *fence.Sender

@@ -21,7 +21,7 @@ func (s *state) fleetWide() bool {
 	})
 }
 
-// overflowSearch bounds the search for expired messages in a queue that has overflowed, below feature.Version13.
+// overflowSearch bounds the search for expired messages in a queue that has overflowed, in a replay without full expiry.
 const overflowSearch = 256
 
 // searchLength is how many items of a full queue are checked for expiry.

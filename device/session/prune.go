@@ -43,7 +43,7 @@ func (st *State) endOffline(r *wire.Reader) (Status, []byte) {
 	for range r.Count(2) {
 		refs = append(refs, decodeRef(r))
 	}
-	if r.Err() != nil || len(refs) > EndOfflineMax || st.level < feature.Version13 {
+	if r.Err() != nil || len(refs) > EndOfflineMax || replaysWithoutOfflineEnds(st.level) {
 		return StatusInvalid, nil
 	}
 	var left []byte

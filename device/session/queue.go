@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -31,7 +30,7 @@ func (st *State) message(r *wire.Reader) (Status, []byte) {
 	if keep && !st.mayRetain(m) {
 		st.skipRetaining(m)
 	} else if keep && !st.retain(m) {
-		if !acknowledged || st.level < feature.Version13 {
+		if !acknowledged || replaysWithoutSkippedRetaining(st.level) {
 			return StatusFull, nil
 		}
 		st.skipRetaining(m)
@@ -84,7 +83,7 @@ func (st *State) fanOut(m *Message, groups []string) {
 // toGroups queues m for one member of each of the shared groups.
 func (st *State) toGroups(m *Message, groups []string) {
 	for _, f := range groups {
-		v, reassigns := st.next(f), st.level >= feature.Analytics
+		v, reassigns := st.next(f), !replaysWithoutReassignment(st.level)
 		if v == nil {
 			if reassigns && m.QoS > 0 { // the member left while the message was on its way
 				st.giveBack(m, f)

@@ -6,10 +6,9 @@ import (
 	"github.com/google/btree"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
-// From feature.Version13 on, the limits of a shard's retained messages stop only their large owners. The others go on in a
+// The limits of a shard's retained messages stop only their large owners. The others go on in a
 // reserve. A message counts for the device of its topic and for its sender, so that neither invented topics nor random client
 // IDs disguise an owner.
 const (
@@ -88,7 +87,7 @@ func (st *State) fitsRetained(m *Message, reserve share) bool {
 		messages--
 		bytes -= old.Bytes()
 	}
-	if old != nil && st.level >= feature.Version13 { // the reserve may be in use
+	if old != nil && !replaysWithoutRetainedShares(st.level) { // the reserve may be in use
 		return bytes <= retainedBytesMax+reserve.bytes || !device.Outgrows(old.Bytes(), m.Bytes()) && bytes <= retainedBytesMax+retainedReserve.bytes
 	}
 	return messages <= retainedMax+reserve.messages && bytes <= retainedBytesMax+reserve.bytes
@@ -104,7 +103,7 @@ func (st *State) roomToRetain(m *Message) bool {
 		}
 		return true
 	}
-	if st.level < feature.Version13 {
+	if replaysWithoutRetainedShares(st.level) {
 		return false
 	}
 	for byExpiry := st.retainedShares().byExpiry; byExpiry.Len() > 0; {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"unique"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
@@ -12,8 +11,8 @@ import (
 // The format versions of a state.
 const (
 	stateVersion    = 6
-	overflowVersion = 7 // from feature.Analytics on
-	fencingVersion  = 8 // from feature.Version13 on
+	overflowVersion = 7
+	fencingVersion  = 8
 )
 
 const (
@@ -207,7 +206,7 @@ func decode(r *wire.Reader, earlier []*Message) (*State, error) {
 	}
 	st.drops = Drops{r.Uint(), r.Uint(), r.Uint()}
 	if version >= overflowVersion {
-		st.level = feature.Analytics
+		st.level = overflowLevel
 		for range r.Count(8) {
 			st.returned.ReplaceOrInsert(Will{ID: r.Uint(), Group: r.String(), Message: DecodeMessage(r)})
 		}

@@ -172,7 +172,7 @@ type Item struct {
 	Released bool // QoS 2: the client has it
 	IDs      []uint32
 	at       int64  // when it was queued
-	group    string // the shared subscription that it came through, from feature.Analytics on
+	group    string // the shared subscription that it came through
 	acked    bool
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/btree"
 
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -26,7 +25,7 @@ type View struct {
 	keys    []uint64
 	tail    []byte
 
-	returned *btree.BTreeG[Will] // nil below feature.Analytics
+	returned *btree.BTreeG[Will] // nil in the replay of some earlier levels
 	fencing  *fencingView
 
 	nextWill uint64
@@ -54,7 +53,7 @@ func (st *State) View() *View {
 		v.list = append(v.list, s)
 	}
 	v.tail = wire.AppendUint(wire.AppendUint(wire.AppendUint(st.appendGivenUp(nil), st.drops.Full), st.drops.Aged), st.drops.Expired)
-	if st.level >= feature.Analytics {
+	if !replaysWithoutOverflow(st.level) {
 		v.head[0], v.returned = overflowVersion, st.returned.Clone()
 	}
 	if v.fencing = st.viewFencing(); v.fencing != nil {

@@ -7,7 +7,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -53,7 +52,7 @@ type State struct {
 }
 
 // Raise is told when the shard reaches a feature level.
-func (s *State) Raise(level uint32) { s.unlimited = level >= feature.Version13 }
+func (s *State) Raise(level uint32) { s.unlimited = !replaysWithoutUnlimitedTexts(level) }
 
 // Overflows reports whether new texts of a sensor are stored as telemetry.OtherState.
 func (s *State) Overflows(x *Sensor) bool { return x.Overflow && !s.unlimited }

@@ -19,7 +19,7 @@ const (
 	opUnlimit        = 2
 	opCompactNames   = 3
 	opExpireRetained = 4
-	opQuota          = 5 // from feature.Version13 on, like those below
+	opQuota          = 5
 	opReleaseIdle    = 6
 	opForgetSilent   = 7
 )
@@ -53,7 +53,7 @@ func readQuota(r *wire.Reader) device.Quota {
 
 func (b budget) setQuota(at device.At, r *wire.Reader) error {
 	h, q := device.Holder(r.Byte()), readQuota(r)
-	if r.Err() != nil || h >= device.Holders || at.Level < feature.Version13 {
+	if r.Err() != nil || h >= device.Holders || replaysWithoutQuotas(at.Level) {
 		return fmt.Errorf("quota %d at feature level %d: %w", h, at.Level, device.ErrInvalid)
 	}
 	q.Spent = b.Quotas[h].Spent
@@ -85,7 +85,7 @@ type budget struct {
 
 // Apply implements device.Component.
 func (b budget) Apply(at device.At, request []byte) ([]byte, error) {
-	if at.Level < feature.Safeguards {
+	if replaysWithoutBudget(at.Level) {
 		return nil, fmt.Errorf("memory budget at feature level %d: %w", at.Level, device.ErrInvalid)
 	}
 	r := wire.NewReader(request)

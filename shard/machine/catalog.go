@@ -89,7 +89,7 @@ func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, hist
 	c.m.mu.Lock()
 	level := c.m.at().Level
 	c.m.mu.Unlock()
-	if history && level < feature.Safeguards {
+	if history && replaysWithoutAttributeHistory(level) {
 		return &aggregate.RefusedError{Reason: "the attribute history is not recorded yet: " + feature.Remedy}
 	}
 	values := make([]string, len(names))

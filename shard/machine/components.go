@@ -24,7 +24,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/ownership"
 	"github.com/sluice-iot/sluice/internal/query/departed"
 	"github.com/sluice-iot/sluice/internal/query/keeping"
@@ -39,7 +38,7 @@ type state struct {
 	index, term uint64 // last entry applied
 	now         int64  // clock of the shard, microseconds
 	level       uint32 // feature level, see feature.go
-	meanings    meaning.Set
+	meanings    earlierMeanings
 	once        once
 	devices     *device.Registry
 	attributes  *attributes.State

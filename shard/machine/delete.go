@@ -84,7 +84,7 @@ func (d devices) deletion(at device.At, id string) telemetry.Deletion {
 	x := telemetry.Deletion{Device: id, Index: at.Index, At: at.Now, Measured: at.Now}
 	if dev, ok := d.devices.Find(id); ok {
 		x.Received, x.Measured = min(d.devices.Devices.Peek(dev).LastSeen, at.Now+aheadMax), d.readings.Measured(dev)
-		if at.Level >= feature.Fingerprints {
+		if !replaysWithoutFingerprints(at.Level) {
 			d.readings.Fingerprint(dev, &x)
 		}
 	} else { // it may have been deleted without its data, just now

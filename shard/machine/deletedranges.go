@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// RangesQuery asks for the range deletions of some devices, from feature.Version12 on. The response is for ReadRanges.
+// RangesQuery asks for the range deletions of some devices. The response is for ReadRanges.
 func RangesQuery(ids []string) (device.Kind, []byte) {
 	var request []byte
 	for _, id := range ids {

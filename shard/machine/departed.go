@@ -8,7 +8,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/aggregate"
 	"github.com/sluice-iot/sluice/internal/query/departed"
 	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
@@ -19,7 +18,7 @@ import (
 
 // depart records a device that is being deleted without its readings.
 func (s *state) depart(at device.At, dev uint32) {
-	if at.Level < feature.Version12 {
+	if replaysWithoutDepartedDevices(at.Level) {
 		return
 	}
 	known := s.devices.Devices.Peek(dev)

@@ -78,16 +78,15 @@ type DeviceQuery struct {
 	Tell  Tell
 	// Registered asks for those, too, that have nothing but credentials. A Where that looks at the state does so as well.
 	Registered bool `json:",omitempty"`
-	// Search is a filter.Search that they fulfil as well, and Count asks for nothing but their number. Both need feature.Operations:
-	// earlier versions overlook them.
+	// Search is a filter.Search that they fulfil as well, and Count asks for nothing but their number.
 	Search string `json:",omitempty"`
 	Count  bool   `json:",omitempty"`
 	// Sort is a DeviceOrder, and AfterPosition then replaces After. Earlier versions ignore both and return no positions.
 	Sort          string `json:",omitempty"`
 	AfterPosition string `json:",omitempty"`
-	// Lag, in microseconds, selects the devices with a measurement that is so much older than their latest one. It needs feature.Version11.
+	// Lag, in microseconds, selects the devices with a measurement that is so much older than their latest one.
 	Lag int64 `json:",omitempty"`
-	// Silent selects the active devices that are silent at Now. It needs feature.Version13.
+	// Silent selects the active devices that are silent at Now.
 	Silent bool `json:",omitempty"`
 	// WithoutLogins omits the IDs that are no devices, and Without those in a sorted list. Earlier versions overlook both.
 	WithoutLogins bool     `json:",omitempty"`

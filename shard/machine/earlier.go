@@ -12,6 +12,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
+// This file reads the snapshots of levels below feature.Minimum.
+
 // What releases up to e8015b3 wrote is read here: their entries for components, and their snapshots.
 
 // requestOf reads an entry for a component; ok is false if it is none. now is the clock of the shard.

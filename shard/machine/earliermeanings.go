@@ -9,7 +9,11 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
+// This file has the meanings that a shard inherits from levels below feature.Minimum. See package meaning.
+
 const meaningsKind device.Kind = 52
+
+type earlierMeanings = meaning.Set
 
 // MeaningsRequest replaces the earlier meanings that a shard keeps.
 func MeaningsRequest(set meaning.Set) []byte {

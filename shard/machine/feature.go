@@ -25,7 +25,7 @@ func FeatureEntry(level uint32) []byte {
 func (m *Machine) FeatureDue(reached uint32) uint32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if level := min(reached, FeatureLevel); level >= feature.Times && level > m.level {
+	if level := min(reached, FeatureLevel); !replaysWithoutTimes(level) && level > m.level {
 		return level
 	}
 	return 0
@@ -36,7 +36,7 @@ func (m *Machine) FeatureDue(reached uint32) uint32 {
 func (m *Machine) NamesKnown() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.level >= feature.Times
+	return !replaysWithoutTimes(m.level)
 }
 
 func (m *Machine) applyFeature(r *wire.Reader) error {
@@ -47,10 +47,7 @@ func (m *Machine) applyFeature(r *wire.Reader) error {
 	case level > FeatureLevel:
 		return format.Unknown("feature level %d", level)
 	}
-	if m.level < feature.Safeguards && level >= feature.Safeguards {
-		m.attributes.BeginHistory(m.at().Now)
-	}
-	m.inheritMeanings(uint32(level))
+	m.convertEarlierState(uint32(level))
 	m.raise(uint32(level))
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -17,7 +16,9 @@ func (s *state) newFleet() {
 	s.lifecycle, s.health, s.fleet = lifecycle.New(source), health.New(s.devices, s.attributes, s.anomalies), targets.NewFleet(source)
 	s.readings.Sample, s.attributes.Sample = s.health.Sample, s.health.SampleAttribute
 	s.sessions.Barred, s.credentials.Barred = s.lifecycle.Barred, s.lifecycle.Barred
-	s.anomalies.Muted = func(id string) bool { return s.lifecycle.Barred(id) || s.level >= feature.Management && s.disabled(id) }
+	s.anomalies.Muted = func(id string) bool {
+		return s.lifecycle.Barred(id) || !replaysWithoutMutedWhenDisabled(s.level) && s.disabled(id)
+	}
 	s.credentials.Disabled = s.mute
 }
 

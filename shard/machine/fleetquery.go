@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -93,7 +92,7 @@ func (s *state) census(lock sync.Locker) Census {
 func (m *Machine) LookAtHealth(w *health.Watch, rules *health.Rules, now time.Time, micros int64) []byte {
 	m.mu.Lock()
 	s := m.state // a snapshot puts another one in its place
-	w.Superseded = s.level >= feature.Alerting
+	w.Superseded = !replaysWithoutHealthRules(s.level)
 	m.mu.Unlock()
 	return w.Look(&m.mu, s.health, &fleet{s: s}, rules, now, micros)
 }

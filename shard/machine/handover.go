@@ -195,7 +195,7 @@ func (m *Machine) seal(z Resize) error {
 	if rows := p.rows[telemetry.LaneLive] + p.rows[telemetry.LaneLate] + p.gapRows; rows > 0 && !m.sealPending {
 		return fmt.Errorf("%d rows of shard %d are not in the store: %w", rows, m.shard, device.ErrInvalid)
 	}
-	m.raise(feature.Operations)
+	m.raiseForResize()
 	h.sealed, h.sealedAt, h.inbox, h.outbox = z, m.index, nil, nil
 	return nil
 }
@@ -231,7 +231,7 @@ var errNotSealed = fmt.Errorf("the shard is not sealed for this resize: %w", dev
 // switchOver puts a new state in the place of the present one, of what stays and what has come. A shard that is not sealed
 // has been through `cluster recover` since it was, and has to go on with what it has.
 func (m *Machine) switchOver(z Resize, earlier []uint32) error {
-	m.raise(feature.Operations)
+	m.raiseForResize()
 	old, id := m.state, m.shard
 	fresh := old.blank(m.cfg)
 	home := func(key string) bool { return telemetry.ShardOf(key, z.To) == id }
@@ -296,7 +296,7 @@ func (m *Machine) adopt(at device.At, r *wire.Reader) error {
 		return fmt.Errorf("decode shard counts: %w", device.ErrInvalid)
 	}
 	if h := m.handover; h.count == 0 && !h.isSealed() {
-		m.raise(feature.Operations)
+		m.raiseForResize()
 		h.use(at.Index, counts[0], counts[1:])
 		h.adopted = at.Now
 	}

@@ -20,7 +20,7 @@ func (m *Machine) ReleaseIdle(before int64) (request []byte) {
 	s.reclaim.idleFrom = 0
 	m.mu.Unlock()
 	remaining := func() uint32 {
-		if request != nil || s.level < feature.Version13 {
+		if request != nil || replaysWithoutIdleRelease(s.level) {
 			return 0
 		}
 		return s.devices.Devices.Len() - start
@@ -43,7 +43,7 @@ func (s *state) hasIdleWindow(dev uint32, before int64) bool {
 
 func (s *state) releaseIdle(at device.At, r *wire.Reader) error {
 	before, first := r.Int(), r.Uint()
-	if r.Err() != nil || at.Level < feature.Version13 {
+	if r.Err() != nil || replaysWithoutIdleRelease(at.Level) {
 		return fmt.Errorf("release idle windows at feature level %d: %w", at.Level, device.ErrInvalid)
 	}
 	for dev := first; dev < uint64(s.devices.Devices.Len()) && dev-first < idleStep; dev++ {

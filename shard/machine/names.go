@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -38,7 +37,7 @@ func (m *Machine) FreeRemoved() {
 func (m *Machine) NamesDue() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.level < feature.Safeguards || m.reclaim.namesChecked || len(m.devices.Names()) < unusedNamesMin {
+	if replaysWithoutNameReclaim(m.level) || m.reclaim.namesChecked || len(m.devices.Names()) < unusedNamesMin {
 		return false
 	}
 	if m.cfg.History {
@@ -85,7 +84,7 @@ func (m *Machine) changes(names []uint32) (marks []readings.Mark) {
 	if !m.cfg.History || len(names) == 0 {
 		return nil
 	}
-	if m.level < feature.Safeguards {
+	if replaysWithoutNameReclaim(m.level) {
 		m.reclaim.numberedPuts = m.index
 		for _, n := range names {
 			marks = append(marks, readings.Change(n))

@@ -13,7 +13,7 @@ import (
 )
 
 // A shard does not know which readings the store still has. So it lists what is silent, the caller asks the store, and the
-// request to forget checks the silence again. All of this needs feature.Version13.
+// request to forget checks the silence again.
 
 // BudgetKind is the component that answers a SilentQuery.
 const BudgetKind = budgetKind
@@ -150,7 +150,7 @@ func (s *state) forgetSilent(at device.At, body []byte) ([]byte, error) {
 	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, fmt.Errorf("%w: decode the silent devices: %w", device.ErrInvalid, err)
 	}
-	if at.Level < feature.Version13 || max(len(r.Devices), len(r.Series), len(r.Departed)) > DeletesMax {
+	if replaysWithoutForgetting(at.Level) || max(len(r.Devices), len(r.Series), len(r.Departed)) > DeletesMax {
 		return nil, fmt.Errorf("forget %d devices at feature level %d: %w", len(r.Devices), at.Level, device.ErrInvalid)
 	}
 	var done Forgotten

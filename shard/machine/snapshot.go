@@ -7,7 +7,6 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
@@ -43,14 +42,14 @@ func (m *Machine) Snapshot() *Snapshot {
 	return m.snapshot(snapshotMagic, m.view(&m.mu), m.pending.durable)
 }
 
-// Checkpoint is Snapshot for a replica's own restart and for its followers. From feature.FastSnapshots on, it is faster to
+// Checkpoint is Snapshot for a replica's own restart and for its followers. It is faster to
 // write and read, but not canonical. It also has the latest retained blocks after an index, which must not be trimmed until
 // it is written.
 func (m *Machine) Checkpoint(after uint64) *Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reclaim.peakBytes = 0
-	if m.level < feature.FastSnapshots {
+	if replaysWithoutCheckpoints(m.level) {
 		return m.snapshot(snapshotMagic, m.view(&m.mu), m.pending.durable)
 	}
 	return m.snapshot(checkpointMagic, m.newView(&m.mu, true), max(m.pending.retainedFrom(checkpointRowsMax), min(after, m.pending.durable)))

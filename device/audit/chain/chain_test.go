@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const day = int64(24 * time.Hour / time.Microsecond)
@@ -30,7 +31,7 @@ func (r *rig) apply(request []byte) error {
 		r.t.Fatal(err)
 	}
 	r.index++
-	_, err = r.Apply(device.At{Index: r.index, Now: e.Now, Level: Level}, e.Body)
+	_, err = r.Apply(device.At{Index: r.index, Now: e.Now, Level: feature.Audit}, e.Body)
 	return err
 }
 
@@ -170,14 +171,14 @@ func TestASnapshotIsTheSameOnAllReplicas(t *testing.T) {
 	}
 	write := func(s *State) []byte {
 		var b bytes.Buffer
-		v, _ := s.View(&sync.Mutex{}, Level)
+		v, _ := s.View(&sync.Mutex{}, feature.Audit)
 		if err := v.Write(device.Writer{W: &b}); err != nil {
 			t.Fatal(err)
 		}
 		return b.Bytes()
 	}
 	before := write(r.State)
-	view, _ := r.View(&sync.Mutex{}, Level)
+	view, _ := r.View(&sync.Mutex{}, feature.Audit)
 	fresh := New()
 	if err := fresh.Restore(1, device.Reader{R: bytes.NewReader(before)}); err != nil {
 		t.Fatal(err)
@@ -283,7 +284,7 @@ func FuzzApply(f *testing.F) {
 	f.Add(Limit(DefaultLimits)[3:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		s := New()
-		_, _ = s.Apply(device.At{Index: 1, Now: 1, Level: Level}, body)
+		_, _ = s.Apply(device.At{Index: 1, Now: 1, Level: feature.Audit}, body)
 		_, _ = s.Query(&sync.Mutex{}, body)
 		for _, e := range (&rig{State: s, t: t}).extents(nil) {
 			if e.Wrong != "" {

@@ -16,8 +16,6 @@ import (
 const (
 	// Kind is the number of the component.
 	Kind device.Kind = 12
-	// Level is the feature level at which it may be written.
-	Level = feature.Audit
 	// Home is the name whose shard has the logs.
 	Home = "audit:log"
 	// BodyBytesMax bounds a record: a list of 500 devices fits.
@@ -76,7 +74,7 @@ const (
 // Append is a request that adds records. source is the same in all requests of a node, and floor a number below which
 // it will send no other record. It is harmless to repeat.
 func Append(source string, floor uint64, list []Record) []byte {
-	b := wire.AppendUint(wire.AppendString(append(device.Request(Kind, Level), doAppend), source), floor)
+	b := wire.AppendUint(wire.AppendString(append(device.Request(Kind, feature.Audit), doAppend), source), floor)
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, r := range list {
 		b = wire.AppendString(append(wire.AppendUint(b, r.Number), byte(r.Log)), r.Body)
@@ -86,7 +84,7 @@ func Append(source string, floor uint64, list []Record) []byte {
 
 // Limit is a request that changes how much is kept.
 func Limit(l Limits) []byte {
-	return wire.AppendInt(wire.AppendInt(append(device.Request(Kind, Level), doLimit), l.Bytes), int64(l.Age))
+	return wire.AppendInt(wire.AppendInt(append(device.Request(Kind, feature.Audit), doLimit), l.Bytes), int64(l.Age))
 }
 
 // Apply implements device.Component.

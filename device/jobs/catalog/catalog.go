@@ -101,7 +101,7 @@ func marshal(v any) ([]byte, error) {
 
 // State has the records.
 type State struct {
-	// Budget may be nil. Records are charged to it from feature.Version13 on.
+	// Budget may be nil. Records are charged to it.
 	Budget *device.Budget
 
 	notify  device.Notify

@@ -8,7 +8,6 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -23,7 +22,7 @@ func (l *Log) Empty() bool { return len(l.receivers) == 0 && l.byID.Len() == 0 }
 func (l *Log) View(_ sync.Locker, level uint32) (device.View, uint64) {
 	head := wire.AppendUint(appendStrings(nil, l.receivers), l.dropped)
 	v := &view{head: wire.AppendUint(head, uint64(l.byID.Len())), entries: l.all(), version: 1}
-	if level >= feature.Alerting {
+	if !replaysWithoutTypedAlerts(level) {
 		v.version = Version
 		v.head = appendLoss(wire.AppendBool(v.head, l.upgraded), l.loss)
 	}

@@ -91,3 +91,6 @@ func (q *Query) run(entries []*entry) []byte {
 	}
 	return b
 }
+
+// localLevel fixes the behaviour and the snapshot format of a Local.
+const localLevel = feature.Alerting

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // The limits count closed alerts that wait for a receiver. Open alerts are limited by package device/anomalies.
@@ -39,7 +38,7 @@ type DeviceLoss struct {
 
 // trim enforces the limits after a change to one device. It frees a tenth of a limit, so that it rarely sorts.
 func (l *Log) trim(at device.At, id string) {
-	if at.Level < feature.Alerting {
+	if replaysWithoutTypedAlerts(at.Level) {
 		l.trimOldest()
 		return
 	}

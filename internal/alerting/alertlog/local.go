@@ -9,7 +9,6 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,7 +33,7 @@ func NewLocal(now func() time.Time) *Local {
 
 func (l *Local) next() device.At {
 	l.index++
-	return device.At{Index: l.index, Now: l.now().UnixMicro(), Level: feature.Alerting}
+	return device.At{Index: l.index, Now: l.now().UnixMicro(), Level: localLevel}
 }
 
 // Put opens, updates or closes an alert.
@@ -74,7 +73,7 @@ func (l *Local) Snapshot() []byte {
 	if l.log.byID.Len() == 0 {
 		return nil
 	}
-	v, version := l.log.View(nil, feature.Alerting)
+	v, version := l.log.View(nil, localLevel)
 	b := bytes.NewBuffer([]byte{byte(version)})
 	_ = v.Write(device.Writer{W: b}) // a buffer does not fail
 	return b.Bytes()

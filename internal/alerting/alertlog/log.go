@@ -99,7 +99,7 @@ func (l *Log) Observe(at device.At, a *telemetry.Anomaly, t anomaly.Transition) 
 	if len(l.receivers) == 0 {
 		return
 	}
-	if at.Level >= feature.Alerting {
+	if !replaysWithoutTypedAlerts(at.Level) {
 		_, received := l.devices(a.Device)
 		at.Now = max(at.Now, received) // telemetry does not advance the clock of the shard
 	}
@@ -201,7 +201,7 @@ func (l *Log) Apply(at device.At, request []byte) ([]byte, error) {
 }
 
 func (l *Log) setReceivers(at device.At, names []string) {
-	if at.Level < feature.Alerting { // the sender repeats its request until the shard has reached the level
+	if replaysWithoutTypedAlerts(at.Level) { // the sender repeats its request until the shard has reached the level
 		names = slices.DeleteFunc(names, func(name string) bool { return name == Webhook })
 	}
 	if len(names) == 0 {

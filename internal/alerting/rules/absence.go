@@ -8,7 +8,6 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // Redeclared is called after the declarations of sensors have changed.
@@ -52,7 +51,7 @@ func (s *State) absent(dev uint32, source *row) bool {
 
 // staleProblem names a series whose value is no longer current.
 func (s *State) staleProblem(dev uint32, source *row, now int64) problem {
-	if source == nil || !known(&source.value) || !s.reached(feature.Version11) {
+	if source == nil || !known(&source.value) || s.replaysWithoutStaleInputs() {
 		return problem{}
 	}
 	age := max(0, now-source.value.Time)
@@ -94,5 +93,5 @@ func (s *State) pollSettled(at device.At, since int64) {
 }
 
 func (s *State) settles() bool {
-	return len(s.index.settling) > 0 && s.reached(feature.Version11) && !s.inAgent()
+	return len(s.index.settling) > 0 && !s.replaysWithoutSettling() && !s.inAgent()
 }

@@ -30,7 +30,7 @@ const (
 
 // staleAfter is the age at receipt from which a reading is a backlog, and causes no action.
 func (s *State) staleAfter() int64 {
-	if s.legacy() {
+	if s.replaysWithoutAlerting() {
 		return legacyStaleAfter
 	}
 	return 10 * minute
@@ -98,7 +98,7 @@ func (a *Action) command(at device.At, id string, q queued) *commands.Spec {
 type queued struct {
 	rule    *installed
 	onClear bool
-	event   int64 // the time that identifies the event; 0 below feature.Alerting
+	event   int64 // the time that identifies the event
 }
 
 func (q queued) action() *Action {
@@ -117,7 +117,7 @@ func (s *State) enqueue(at device.At, dev uint32, q queued, stale bool) {
 		s.failed(at, dev, q, fmt.Errorf("skipped, because the reading arrived more than %v late", time.Duration(s.staleAfter())*time.Microsecond))
 		return
 	}
-	if s.legacy() {
+	if s.replaysWithoutAlerting() {
 		q.event = 0
 	} else {
 		q.event = s.devices.At(dev).history(q.rule).eventTime(q.event, q.onClear)
@@ -136,7 +136,7 @@ func lessSevere(a, b queued) int { return cmp.Compare(a.rule.Severity, b.rule.Se
 
 // expendable returns the oldest action of the lowest severity, preferably among those that a later one of their rule supersedes.
 func (s *State) expendable(list []queued) int {
-	if s.legacy() {
+	if s.replaysWithoutAlerting() {
 		return 0
 	}
 	best := -1
@@ -155,7 +155,7 @@ func (s *State) expendable(list []queued) int {
 // dequeue returns the next action of a device.
 func (s *State) dequeue(dev uint32) queued {
 	list, i := s.queue[dev], 0
-	if len(list) > inOrderMax && !s.legacy() {
+	if len(list) > inOrderMax && !s.replaysWithoutAlerting() {
 		i = slices.Index(list, slices.MaxFunc(list, lessSevere))
 	}
 	q := list[i]

@@ -184,7 +184,7 @@ func (s *State) replayBacklog(at device.At, dev uint32, patient bool) (complete 
 			continue
 		}
 		p := newReplay(r.Rule, s.id(dev), values)
-		p.version11 = s.live.version11
+		p.seriesTracks = s.live.seriesTracks
 		p.sensors, p.dev = s.deps.Sensors, dev
 		b.replay(p, s.live.rows, gapMax, func(a Alert, whole bool) {
 			if whole || !patient {

@@ -34,7 +34,7 @@ type predecessor struct {
 
 // succeed lets the index use the caches of the previous one and of its predecessors. It returns the index that expires, or nil.
 func (x *index) succeed(previous *index) (expired *index) {
-	if x.legacy != previous.legacy {
+	if x.replaysWithoutAlerting != previous.replaysWithoutAlerting {
 		return previous
 	}
 	x.generation = previous.generation + 1

@@ -45,7 +45,7 @@ func (w *changeWindow) latest() (int64, bool) {
 	return w.samples[len(w.samples)-1].Time, true
 }
 
-// UsesIncrease reports whether the rule needs feature.Version12.
+// UsesIncrease reports whether the rule calls increase.
 func (r *Rule) UsesIncrease() bool {
 	return slices.ContainsFunc(r.inputs, func(in input) bool { return in.Counter })
 }

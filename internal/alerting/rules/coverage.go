@@ -18,8 +18,7 @@ import (
 const askCoverage = 'c'
 
 // CoverageQuery compares how the devices of a shard are protected now and under other settings. A rule covers a device if it selects
-// it, and its condition can hold for valid readings of the device's sensors. The response is a Coverage, as JSON. It needs
-// feature.Version12.
+// it, and its condition can hold for valid readings of the device's sensors. The response is a Coverage, as JSON.
 type CoverageQuery struct {
 	Changes []Change          // of rules
 	Sensors map[string]string // all future declarations; nil if they stay

@@ -36,7 +36,7 @@ func (s *State) Adopt(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 // Resume is Adopt for an alert whose action has already run.
 func (s *State) Resume(at device.At, dev uint32, a *telemetry.Anomaly) bool {
 	t := s.adopt(at, dev, a)
-	if t != nil && !s.legacy() {
+	if t != nil && !s.replaysWithoutAlerting() {
 		t.stale = false
 	}
 	return t != nil
@@ -60,7 +60,7 @@ func (s *State) adopt(at device.At, dev uint32, a *telemetry.Anomaly) *track {
 	t := &d.tracks[i]
 	s.abandon(at, dev, t, a.Opened)
 	due := a.Opened
-	if !s.legacy() { // an alert that maintenance has deferred is no backlog
+	if !s.replaysWithoutAlerting() { // an alert that maintenance has deferred is no backlog
 		due = max(due, s.deps.Anomalies.MaintenanceUntil(dev))
 	}
 	*t = track{
@@ -81,7 +81,7 @@ func (s *State) Release(at device.At, dev uint32, a *telemetry.Anomaly, cleared 
 		if t.phase < firing || t.alert.ID != a.ID {
 			return
 		}
-		if !s.legacy() {
+		if !s.replaysWithoutAlerting() {
 			s.devices.At(dev).remember(t.rule, s.tagsOf(t), a.Opened, a.Closed)
 			s.devices.At(dev).seriesHistory(t.rule, s.tagsOf(t)).agentUntil = a.Closed
 		}

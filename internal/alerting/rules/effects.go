@@ -37,7 +37,7 @@ func (s *State) step(step effects) {
 	t.rule.step(&t.progress, &s.live, x.holds, x.time, x)
 	if t.phase != phase || t.since != since {
 		t.received, t.late = x.now, x.late
-		if !s.live.legacy {
+		if !s.live.replaysWithoutAlerting {
 			t.monitored = x.message != nil && x.message.Monitored && !t.rule.polled
 			t.late = t.late && t.since < x.now
 		}
@@ -50,7 +50,7 @@ func (s *State) step(step effects) {
 
 // miss records an alert that a limit has suppressed.
 func (s *State) miss(dev uint32, r *installed) {
-	if r.counters.Missed++; !s.legacy() {
+	if r.counters.Missed++; !s.replaysWithoutAlerting() {
 		s.devices.At(dev).history(r).missed = true
 	}
 }
@@ -86,7 +86,7 @@ func (x *effects) open(time int64, c Cause) bool {
 		t.alert, _ = s.deps.Anomalies.OpenRuleAlert(x.at, t.rule.record(s.id(x.dev), time, &c), t.quiet)
 	}
 	over := !x.holds || t.until != 0 && x.time >= t.until
-	t.stale = x.late || over && !s.legacy() && x.now-time > s.staleAfter()
+	t.stale = x.late || over && !s.replaysWithoutAlerting() && x.now-time > s.staleAfter()
 	if t.pace = (pace{}); !t.quiet {
 		s.actOnOpen(x.at, x.dev, t, time+t.skew)
 	}
@@ -96,7 +96,7 @@ func (x *effects) open(time int64, c Cause) bool {
 // confirm runs the action that a backlog has skipped, once a current reading shows that the condition still holds.
 func (x *effects) confirm() {
 	s, t, e := x.s, x.track, x.message
-	if !t.stale || t.phase != firing || !x.holds || e == nil || e.Quiet || s.live.legacy || s.live.newest() != x.time {
+	if !t.stale || t.phase != firing || !x.holds || e == nil || e.Quiet || s.live.replaysWithoutAlerting || s.live.newest() != x.time {
 		return
 	}
 	if t.pace.follow(e); !x.late || t.pace.confirms(e) {
@@ -136,7 +136,7 @@ func (s *State) closeAlert(at device.At, dev uint32, t *track, time int64) {
 		return
 	}
 	s.deps.Anomalies.EndRuleAlert(at, t.alert, time, s.endReason(dev, t))
-	if !s.legacy() && !s.inAgent() && s.rules[t.rule.Name] == t.rule {
+	if !s.replaysWithoutAlerting() && !s.inAgent() && s.rules[t.rule.Name] == t.rule {
 		s.devices.At(dev).remember(t.rule, s.tagsOf(t), t.alert.Opened, time)
 	}
 }

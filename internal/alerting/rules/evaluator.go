@@ -75,14 +75,14 @@ func known(v *filter.Latest) bool { return v.HasNumber || v.IsText }
 
 // evaluator supplies rules with the values of one device, for live data, backlogs and backtests alike.
 type evaluator struct {
-	rows      []row
-	tagged    bool // some rows have tags, and all are sorted by base and tags
-	changes   *changeWindows
-	sensors   *sensor.State // may be nil
-	dev       uint32
-	fixed     map[string]*sensor.Declaration // replaces sensors in a backtest, which runs without the lock
-	legacy    bool                           // below feature.Alerting
-	version11 bool                           // from feature.Version11 on
+	rows                   []row
+	tagged                 bool // some rows have tags, and all are sorted by base and tags
+	changes                *changeWindows
+	sensors                *sensor.State // may be nil
+	dev                    uint32
+	fixed                  map[string]*sensor.Declaration // replaces sensors in a backtest, which runs without the lock
+	replaysWithoutAlerting bool
+	seriesTracks           bool
 
 	inputs
 	tagSets  []string
@@ -192,7 +192,7 @@ func (e *evaluator) source(in *input, tags string) *row {
 			return best
 		}
 		base = best.base
-	case !e.tagged, e.legacy, in.series.tags != "":
+	case !e.tagged, e.replaysWithoutAlerting, in.series.tags != "":
 		return e.exact(in.series.base, in.series.tags)
 	default:
 		base = in.series.base
@@ -243,7 +243,7 @@ func (e *evaluator) gather(r *Rule, tags string, open bool) {
 // tagSetsOf returns the distinct tags of the series that a rule reads, sorted. There is at least one.
 func (e *evaluator) tagSetsOf(r *Rule) []string {
 	sets := e.tagSets[:0]
-	for i := 0; e.tagged && !e.legacy && i < len(e.rows); i++ {
+	for i := 0; e.tagged && !e.replaysWithoutAlerting && i < len(e.rows); i++ {
 		if r.reads(e.rows[i].seriesName) {
 			sets = append(sets, e.rows[i].tags)
 		}
@@ -259,7 +259,7 @@ func (e *evaluator) tagSetsOf(r *Rule) []string {
 // choose gathers the inputs for which the condition holds. Otherwise it prefers those for which it has not ended.
 // The trend belongs to the first set of tags.
 func (e *evaluator) choose(r *Rule, p *progress, trend line) (holds bool) {
-	e.separate = e.version11 && r.perSeries()
+	e.separate = e.seriesTracks && r.perSeries()
 	if p.exact {
 		return e.chooseExact(r, p, trend)
 	}
@@ -297,7 +297,7 @@ func (e *evaluator) choose(r *Rule, p *progress, trend line) (holds bool) {
 	if lasting == nil {
 		lasting = ended // they decide whether the clearing phase continues
 	}
-	if e.active = ""; !e.legacy && lasting != nil {
+	if e.active = ""; !e.replaysWithoutAlerting && lasting != nil {
 		e.active = strings.Join(lasting, "\n")
 	}
 	return try(slices.Concat(holding, lasting, sets[:1])[0])

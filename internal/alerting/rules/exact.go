@@ -7,7 +7,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // A rule of version 0 raises alerts on everything that other rules read, but acts only on its exact inputs: the series with
@@ -17,28 +16,9 @@ import (
 var errWithheld = errors.New("withheld, because a rule saved with `sluice anomalies rule` does not act on tagged series, " +
 	"wrong clocks or readings beyond a limit: save it with `sluice rule set` to include them")
 
-func (s *State) reached(level uint32) bool { return s.deps.Level == nil || s.deps.Level() >= level }
-
 // actsExactly reports whether the actions of a rule follow only its exact inputs.
 func (s *State) actsExactly(r *installed) bool {
-	return r.Version == 0 && (r.OnOpen != nil || r.OnClear != nil) && !s.inAgent() && s.reached(feature.Version11) &&
-		(s.deps.Meanings == nil || !s.deps.Meanings.ActOnEveryAlert)
-}
-
-// MeaningsChanged must follow a change of Deps.Meanings. It removes the exact tracks of rules that now act on every alert,
-// and the plans that rules now ignore.
-func (s *State) MeaningsChanged() {
-	for dev := range s.devices.Len() {
-		d := s.devices.At(dev)
-		d.cache.settled = false
-		if d.plan != nil && s.ignoresPlans() {
-			d.plan = nil
-			s.Changed(dev)
-		}
-		if len(d.exact) > 0 {
-			s.update(dev, func(*track) {})
-		}
-	}
+	return r.Version == 0 && (r.OnOpen != nil || r.OnClear != nil) && !s.inAgent() && !s.replaysWithoutExactActions()
 }
 
 // exactTrack returns nil if the device has none for the rule.

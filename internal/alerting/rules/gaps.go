@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -55,7 +54,7 @@ type Gap struct {
 	Detail string
 }
 
-// GapQuery asks for Gaps, from feature.Alerting on.
+// GapQuery asks for Gaps.
 type GapQuery struct {
 	Rule   string // "" is all
 	Reason Reason // likewise
@@ -160,7 +159,7 @@ func (s *State) gaps(lock sync.Locker, q *GapQuery) Gaps {
 }
 
 func (s *State) isUnseen(x filter.Device) bool {
-	return s.reached(feature.Version11) && x.State() == lifecycle.Made.String()
+	return !s.replaysWithoutUnseenDevices() && x.State() == lifecycle.Made.String()
 }
 
 // noteRegistered notes a device that has nothing but credentials.

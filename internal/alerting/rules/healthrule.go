@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 )
 
-// A health rule is a document of package device/health, whose Watch evaluates it below feature.Alerting.
+// A health rule is a document of package device/health, whose Watch evaluates it only in replay.
 
 // ParseAny compiles a document that is a Spec or a health rule.
 func ParseAny(name, text string) (*Rule, error) {

@@ -42,7 +42,7 @@ func (s *State) actOnClear(at device.At, dev uint32, t *track, action heldClear,
 	if s.leavesToExact(at, dev, t, true) || s.otherAlert(dev, t) != nil {
 		return
 	}
-	if late && !t.stale && t.rule.OnClear != nil && !s.legacy() && !s.inAgent() {
+	if late && !t.stale && t.rule.OnClear != nil && !s.replaysWithoutAlerting() && !s.inAgent() {
 		s.devices.At(dev).history(t.rule).held = action
 		return
 	}

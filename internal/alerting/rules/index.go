@@ -15,9 +15,9 @@ import (
 
 // index finds the rules that a reading may affect. It is replaced whenever the rules change.
 type index struct {
-	rules  []*installed      // sorted by name
-	texts  map[string]string // their documents; unlike rules, safe to read without the lock
-	legacy bool              // it was built below feature.Alerting
+	rules                  []*installed      // sorted by name
+	texts                  map[string]string // their documents; unlike rules, safe to read without the lock
+	replaysWithoutAlerting bool
 
 	indexed, unindexed bitset       // the rules that messages evaluate
 	swept, polled      []*installed // those that are evaluated without a message, by severity
@@ -77,7 +77,7 @@ type threshold struct {
 func (s *State) reindex() {
 	words := (len(s.rules) + 63) / 64
 	x := &index{
-		texts: map[string]string{}, legacy: s.legacy(), indexed: make(bitset, words), unindexed: make(bitset, words),
+		texts: map[string]string{}, replaysWithoutAlerting: s.replaysWithoutAlerting(), indexed: make(bitset, words), unindexed: make(bitset, words),
 		sensors: map[string]bool{}, byName: map[string]*watched{}, uses: map[string]*uses{}, selections: map[string]bitset{},
 	}
 	x.screen = screen{positions: map[screenKey]int{}, idle: make(bitset, words)}

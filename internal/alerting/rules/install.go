@@ -6,7 +6,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -70,7 +69,7 @@ func (d *perDevice) isIdle() bool {
 // endReason returns the reason for closing the alert of a track now, or "" unless that is a change of the settings.
 func (s *State) endReason(dev uint32, t *track) telemetry.EndReason {
 	switch {
-	case s.inAgent() || !s.reached(feature.Version11):
+	case s.inAgent() || s.replaysWithoutEndReasons():
 		return ""
 	case s.rules[t.rule.Name] != t.rule:
 		return telemetry.EndRuleDeleted

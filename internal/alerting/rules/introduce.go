@@ -5,7 +5,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -25,7 +24,7 @@ const (
 func isUnswept(r *installed) bool { return r.unswept > 0 }
 
 func (s *State) beginIntroduction(at device.At, rules []*installed) {
-	if s.inAgent() || !s.reached(feature.Version11) {
+	if s.inAgent() || s.replaysWithoutIntroductions() {
 		s.sweepNew(at, rules)
 		return
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 var errUnconverted = errors.New("withheld, because the condition holds only by comparing a quoted literal with a number: save the rule again")
@@ -15,7 +14,7 @@ var errUnconverted = errors.New("withheld, because the condition holds only by c
 // POWER != "ON" holds for a plug that is on, since ingest has stored a number.
 func (s *State) misreads(at device.At, dev uint32, q queued) bool {
 	r := q.rule
-	if q.onClear || r.Health || r.Version == ConvertingVersion || !strings.ContainsAny(r.Condition, `"'`) || !s.reached(feature.Version12) {
+	if q.onClear || r.Health || r.Version == ConvertingVersion || !strings.ContainsAny(r.Condition, `"'`) || s.replaysWithoutLiteralChecks() {
 		return false
 	}
 	parse := filter.ParseRuleCondition

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 // cache has the results for a device that depend only on the rules, its attributes and its shadows. It is not replicated.
@@ -104,8 +103,8 @@ func (s *State) loadValues(dev uint32, d *perDevice) *perDevice {
 	e := &s.live
 	e.rows, e.changes = e.rows[:0], &d.changes
 	e.sensors, e.dev = s.deps.Sensors, dev
-	e.legacy = s.legacy()
-	e.version11 = s.reached(feature.Version11)
+	e.replaysWithoutAlerting = s.replaysWithoutAlerting()
+	e.seriesTracks = !s.replaysWithoutSeriesTracks()
 	for n := range s.deps.Devices.EachSeries(dev) {
 		series := s.deps.Devices.Series.Peek(n)
 		if w := s.watchedNumber(series.Sensor); w != nil && series.Known && s.deps.Sensors.Allows(series, series.Value) {

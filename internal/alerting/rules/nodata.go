@@ -11,7 +11,6 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -217,10 +216,10 @@ func (p *noDataPoll) addInputs(d *perDevice, r *installed, c *coverage) {
 	}
 }
 
-// expects reports whether a device should have a sensor that has no series, from feature.Version13 on. The sensor must be declared,
+// expects reports whether a device should have a sensor that has no series. The sensor must be declared,
 // and the declaration or the rule must select its devices. Otherwise the rule would alert for every device of another kind.
 func (p *noDataPoll) expects(dev uint32, d *perDevice, r *installed, n *seriesName) bool {
-	if !p.s.reached(feature.Version13) || !p.s.hasSeries(dev) && p.s.deps.Anomalies.Gap(dev) == 0 {
+	if p.s.replaysWithoutExpectedSensors() || !p.s.hasSeries(dev) && p.s.deps.Anomalies.Gap(dev) == 0 {
 		return false
 	}
 	reported := slices.ContainsFunc(p.s.live.rows, func(x row) bool { return n.covers(x.seriesName) })
@@ -256,7 +255,7 @@ func (p *noDataPoll) addExpected(dev uint32, d *perDevice, r *installed, c *cove
 
 // unexpected reports whether an input has never had a series, and is no longer expected to get one.
 func (p *noDataPoll) unexpected(dev uint32, d *perDevice, r *installed, in *inputAge) bool {
-	if !p.s.reached(feature.Version13) || in.stamp != 0 || p.s.live.exact(in.base, in.tags) != nil || d.findOverride(in.name) >= 0 {
+	if p.s.replaysWithoutExpectedSensors() || in.stamp != 0 || p.s.live.exact(in.base, in.tags) != nil || d.findOverride(in.name) >= 0 {
 		return false
 	}
 	return !p.expects(dev, d, r, in.seriesName)
@@ -312,7 +311,7 @@ func (p *noDataPoll) cause(dev uint32, d *perDevice, r *installed, in *inputAge)
 	switch fault := p.fault(dev, d, r, in); {
 	case fault != "":
 		return fault
-	case in.stamp == 0 && p.s.reached(feature.Version13) && p.s.lastSeen(dev) > in.heard:
+	case in.stamp == 0 && !p.s.replaysWithoutExpectedSensors() && p.s.lastSeen(dev) > in.heard:
 		return "it has never had a valid value"
 	case d.planned:
 		return "the device sends readings for the future"

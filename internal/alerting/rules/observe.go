@@ -19,7 +19,7 @@ type move struct {
 
 // Observes implements readings.Observer.
 func (s *State) Observes() bool {
-	if s.index.legacy != s.legacy() {
+	if s.index.replaysWithoutAlerting != s.replaysWithoutAlerting() {
 		s.reindex()
 	}
 	return len(s.rules) > 0 || s.keepsPlans()
@@ -131,7 +131,7 @@ func (s *State) markDevice(d *perDevice, x *effects) {
 	}
 	for i := range d.tracks {
 		t := &d.tracks[i]
-		follows := !s.index.legacy && (t.phase == pending || t.stale || t.until != 0 || !t.rule.indexed)
+		follows := !s.index.replaysWithoutAlerting && (t.phase == pending || t.stale || t.until != 0 || !t.rule.indexed)
 		if !t.rule.Health && (follows || t.quiet != x.message.Quiet || t.rule.elapsed(&t.progress, x.time)) {
 			s.dirty.set(t.rule.number)
 		}

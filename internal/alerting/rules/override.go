@@ -71,7 +71,7 @@ func (s *State) stored(dev uint32, name string) (v filter.Latest) {
 
 // Skipped implements readings.SkipObserver.
 func (s *State) Skipped(dev uint32, e *block.Entry, reading readings.Skipped) bool {
-	if s.legacy() || e.Quiet {
+	if s.replaysWithoutAlerting() || e.Quiet {
 		return false
 	}
 	if reading.Future && s.keepsPlans() {
@@ -172,7 +172,7 @@ func (d *perDevice) correcting(r *Rule, time int64) bool {
 func (s *State) DeleteRange(dev uint32, deletion *telemetry.RangeDeletion) {
 	s.deletePlanned(dev, deletion)
 	w := s.index.watchedName(deletion.Sensor)
-	if w == nil || s.legacy() {
+	if w == nil || s.replaysWithoutAlerting() {
 		return
 	}
 	covers := func(time int64) bool { return deletion.From <= time && time < deletion.To }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -94,11 +93,7 @@ func (p *plan) clone() *plan {
 
 // keepsPlans reports whether the shard needs the readings for the future.
 func (s *State) keepsPlans() bool {
-	return s.deps.Sensors.HasPlanned() && s.reached(feature.Version12) && !s.ignoresPlans()
-}
-
-func (s *State) ignoresPlans() bool {
-	return s.deps.Meanings != nil && s.deps.Meanings.IgnorePlannedValues
+	return s.deps.Sensors.HasPlanned() && !s.replaysWithoutPlans()
 }
 
 func (s *State) hasPlans() bool {

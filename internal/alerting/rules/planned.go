@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -21,13 +20,13 @@ const (
 
 // isPlanned reports whether rules ignore a reading from the future.
 func (s *State) isPlanned(dev uint32, d *perDevice, series *seriesName, e *block.Entry) bool {
-	if !s.reached(feature.Version11) {
+	if s.replaysWithoutPlannedSeries() {
 		return false
 	}
 	if s.deps.Sensors.Of(dev, series.name).Type == sensor.Planned {
 		return true
 	}
-	if !s.prefersCurrent() {
+	if s.replaysWithoutCurrentValues() {
 		return false
 	}
 	recent := e.Received - max(currentFor, currentGaps*s.deps.Anomalies.Gap(dev))
@@ -46,11 +45,6 @@ func (s *State) isPlanned(dev uint32, d *perDevice, series *seriesName, e *block
 	d.planned = true
 	s.reportIgnored(dev, series, e.Received)
 	return true
-}
-
-// prefersCurrent reports whether the current values of a device exclude its readings from the future.
-func (s *State) prefersCurrent() bool {
-	return s.reached(feature.Version11) && (s.deps.Meanings == nil || !s.deps.Meanings.EvaluateFutureReadings)
 }
 
 // isAhead reports whether the value is a reading from the future, which counts at its time of receipt.
@@ -80,7 +74,7 @@ func (s *State) latestCurrent(dev uint32, enough int64) int64 {
 func (s *State) clockIsRight(d *perDevice) {
 	d.lead, d.planned = pace{}, false
 	for i := range d.overrides {
-		if o := &d.overrides[i]; o.isAhead() && s.prefersCurrent() {
+		if o := &d.overrides[i]; o.isAhead() && !s.replaysWithoutCurrentValues() {
 			o.value = filter.Latest{}
 			if w := s.index.watchedName(o.name); w != nil {
 				w.markAll(s.dirty)

@@ -36,7 +36,7 @@ const (
 	namesMax = 1000
 )
 
-// DigestQuery asks for the Digest of the shard's rules. It needs feature.Version11.
+// DigestQuery asks for the Digest of the shard's rules.
 func DigestQuery() []byte { return []byte{askDigest} }
 
 // Digest identifies a set of documents.
@@ -163,7 +163,7 @@ func (s *State) eachSensor(dev uint32, visit func(name string, isText bool)) {
 
 // baseName returns the sensor of a series, without its tags.
 func (s *State) baseName(name string) string {
-	if !s.legacy() {
+	if !s.replaysWithoutAlerting() {
 		name, _, _ = strings.Cut(name, "{")
 	}
 	return name

@@ -221,7 +221,7 @@ type replayTrack struct {
 func newReplay(r *Rule, id string, values []filter.Latest) *replay {
 	p := &replay{rule: r, device: id}
 	p.changes = &changeWindows{}
-	p.version11 = true
+	p.seriesTracks = true
 	p.settles = r.usesChange && r.maySettle()
 	p.prepare(r)
 	copy(p.values, values)
@@ -279,7 +279,7 @@ func (p *replay) follow() {
 // evaluate runs the rule on the latest values.
 func (p *replay) evaluate(now int64) {
 	p.sets = append(p.sets[:0], "")
-	if p.version11 && p.rule.perSeries() {
+	if p.seriesTracks && p.rule.perSeries() {
 		p.sets = p.seriesOf(p.rule, p.sets[:0])
 	}
 	for _, tags := range p.sets {
@@ -307,7 +307,7 @@ func (p *replay) passTime(to int64) {
 		p.evaluate(p.now)
 		p.unseen = false
 	}
-	for p.rule.usesChange && (len(p.tracks) > 0 || p.settles && p.version11) {
+	for p.rule.usesChange && (len(p.tracks) > 0 || p.settles && p.seriesTracks) {
 		end, _ := p.changes.nextEnd(p.rule, p.received)
 		if end >= to {
 			break

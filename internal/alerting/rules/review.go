@@ -24,7 +24,6 @@ const (
 )
 
 // ReviewQuery asks what changes of rules and groups would do to the devices as they are now. The response is a Review, as JSON.
-// It needs feature.Version11.
 type ReviewQuery struct {
 	Changes []Change
 	Groups  map[string]string // the future telemetry.FleetGroup of the devices whose groups change

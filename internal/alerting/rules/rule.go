@@ -19,10 +19,10 @@ const DurationMax = 30 * 24 * time.Hour
 // noDataMin covers two polls.
 const noDataMin = 10 * time.Second
 
-// CurrentVersion is the Spec.Version of rules from feature.Alerting on.
+// CurrentVersion is the Spec.Version of new rules.
 const CurrentVersion = 2
 
-// ConvertingVersion also converts quoted literals as ingest converts readings, from feature.Version11 on. Only rules with such
+// ConvertingVersion also converts quoted literals as ingest converts readings. Only rules with such
 // literals get it, because earlier edge agents leave them to the cluster.
 const ConvertingVersion = 3
 
@@ -33,7 +33,7 @@ type Spec struct {
 	Devices    string        `json:"devices,omitempty"`
 	For        time.Duration `json:"for_ns,omitempty"`
 	ClearAfter time.Duration `json:"clear_after_ns,omitempty"`
-	Within     time.Duration `json:"within_ns,omitempty"` // see forecast.go; from feature.Prediction
+	Within     time.Duration `json:"within_ns,omitempty"` // see forecast.go
 	Severity   float64       `json:"severity"`
 	OnOpen     *Action       `json:"on_open,omitempty"`
 	OnClear    *Action       `json:"on_clear,omitempty"`
@@ -44,10 +44,10 @@ type Spec struct {
 	TimeZone string   `json:"time_zone,omitempty"`
 	Offsets  []Offset `json:"offsets,omitempty"` // of TimeZone
 
-	// NoData is the time without a valid input after which an alert opens; 0 is never. From feature.Version12.
+	// NoData is the time without a valid input after which an alert opens; 0 is never.
 	NoData time.Duration `json:"no_data_ns,omitempty"`
 
-	Origin string `json:"origin,omitempty"` // see package origin; from feature.Version11
+	Origin string `json:"origin,omitempty"` // see package origin
 
 	// Predates lists the ways in which the rule is evaluated differently than when it was saved; from feature.Version14.
 	Predates []Reinterpretation `json:"predates,omitempty"`
@@ -166,7 +166,7 @@ func (r *Rule) addInputs(c *filter.Condition, text string) {
 	}
 }
 
-// Portable reports whether releases before feature.Alerting understand the rule.
+// Portable reports whether edge agents without typed alerts understand the rule.
 func (r *Rule) Portable() bool { return r.portable }
 
 // Converts reports whether the rule needs ConvertingVersion.

@@ -6,17 +6,16 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// From feature.Version11 on, a rule has a track for each set of tags, which progress.tags identifies. Actions still address the
+// A rule has a track for each set of tags, which progress.tags identifies. Actions still address the
 // device: the first alert runs the opening one, and the last alert the clearing one.
 
 // perSeries reports whether the rule has an alert for each set of tags.
 func (r *Rule) perSeries() bool { return r.Version != 0 && r.Within == 0 }
 
-func (s *State) splits(r *Rule) bool { return r.perSeries() && s.reached(feature.Version11) }
+func (s *State) splits(r *Rule) bool { return r.perSeries() && !s.replaysWithoutSeriesTracks() }
 
 // seriesTags returns the tags of a track. One from an earlier level lists several, and continues with those of its cause.
 func (p *progress) seriesTags() string {

@@ -38,7 +38,7 @@ func (s *State) View(sync.Locker, uint32) (device.View, uint64) {
 	}
 	v := &view{rules: b, forecasts: slices.ContainsFunc(s.index.rules, func(r *installed) bool { return r.Within > 0 })}
 	version := uint64(VersionTrends)
-	if !s.legacy() {
+	if !s.replaysWithoutAlerting() {
 		v.forecasts, v.devices, version = true, s.deviceSections(), VersionAlerting
 	}
 	if sections := s.exactSections(); sections != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/query/interpret"
 )
 
-// VersionAlerting is the snapshot version from feature.Alerting on. It adds the sections of this file.
+// VersionAlerting is the snapshot version that adds the sections of this file.
 const VersionAlerting = 3
 
 const sectionBytes = 1 << 20

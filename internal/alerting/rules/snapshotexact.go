@@ -5,7 +5,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// VersionExact is the snapshot version while a device has exact tracks or ignored readings from the future, from feature.Version11 on.
+// VersionExact is the snapshot version while a device has exact tracks or ignored readings from the future.
 const VersionExact = 4
 
 // exactSections returns the sections that VersionExact adds, or nil if no device needs them. An agent stores none:

@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
-// VersionPlans is the snapshot version while a device has a plan, from feature.Version12 on.
+// VersionPlans is the snapshot version while a device has a plan.
 const VersionPlans = 5
 
 // planSections returns the sections that VersionPlans adds, or nil if no device has a plan.

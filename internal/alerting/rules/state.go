@@ -14,8 +14,6 @@ import (
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/states"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 )
@@ -32,8 +30,8 @@ type Deps struct {
 	Commands   *commands.State
 	Shadows    *shadow.State
 	Health     *health.State
-	Sensors    *sensor.State // may be nil
-	Meanings   *meaning.Set  // nil keeps no earlier meanings
+	Sensors    *sensor.State    // may be nil
+	Meanings   *earlierMeanings // nil keeps no earlier meanings
 	// Registered, unless nil, visits the devices that have nothing but credentials. It holds the lock for some at a time.
 	Registered func(lock sync.Locker, visit func(filter.Device))
 	// RecentTimes returns the times of a device's latest messages, ascending.
@@ -130,9 +128,6 @@ func New(deps Deps) *State {
 	return s
 }
 
-// legacy reports whether the shard must decide as releases before feature.Alerting do.
-func (s *State) legacy() bool { return s.deps.Level != nil && s.deps.Level() < feature.Alerting }
-
 func (s *State) inAgent() bool { return s.deps.Cleared != nil }
 
 func (s *State) id(dev uint32) string { return s.deps.Devices.Devices.Peek(dev).ID }
@@ -151,7 +146,7 @@ func (s *State) selects(r *Rule, dev uint32) bool {
 // obsolete reports whether a track must end because its rule, or the attributes of its device, have changed.
 func (s *State) obsolete(dev uint32, t *track) bool {
 	return s.rules[t.rule.Name] != t.rule || !t.rule.describes(t.cause.Sensor) ||
-		s.legacy() && !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) ||
+		s.replaysWithoutAlerting() && !slices.Contains(t.rule.condition.Sensors, t.cause.Sensor) ||
 		!s.selects(t.rule.Rule, dev) && !s.delegated(dev, t) // an alert can arrive before the attributes
 }
 

@@ -89,7 +89,7 @@ func (r *Rule) step(p *progress, e *evaluator, holds bool, now int64, out transi
 		r.advance(p, e, holds, out)
 	}
 	p.tags, p.holding = e.active, holds && p.until != 0
-	if holds && !e.legacy && (p.phase == pending && start <= r.due(p) || p.phase == firing && p.until != 0) {
+	if holds && !e.replaysWithoutAlerting && (p.phase == pending && start <= r.due(p) || p.phase == firing && p.until != 0) {
 		p.cause = r.cause(&e.inputs)
 	}
 }
@@ -144,7 +144,7 @@ func (r *Rule) advance(p *progress, e *evaluator, holds bool, out transitions) {
 		return
 	}
 	cause := p.cause
-	if holds && (e.legacy || e.newest() <= r.due(p)) {
+	if holds && (e.replaysWithoutAlerting || e.newest() <= r.due(p)) {
 		cause = r.cause(&e.inputs)
 	}
 	if out.open(r.due(p), cause) {

@@ -25,12 +25,12 @@ type Source interface {
 
 // Set is the rules of a shard at one moment. Two Sets are equal if no rule was changed between them.
 type Set struct {
-	index  *index
-	legacy bool
+	index                  *index
+	replaysWithoutAlerting bool
 }
 
 // Installed returns the rules as they are now.
-func (s *State) Installed() Set { return Set{s.index, s.legacy()} }
+func (s *State) Installed() Set { return Set{s.index, s.replaysWithoutAlerting()} }
 
 // Request sets rules in a shard, by their documents. An empty document removes a rule.
 func Request(texts map[string]string) []byte {
@@ -86,7 +86,7 @@ func (set Set) changes(texts map[string]string) map[string]string {
 			continue
 		}
 		// The status reports invalid rules.
-		if r, err := ParseAny(name, text); err == nil && (!set.legacy || !r.Health && r.Version == 0) {
+		if r, err := ParseAny(name, text); err == nil && (!set.replaysWithoutAlerting || !r.Health && r.Version == 0) {
 			changes[name] = text
 		}
 	}
@@ -94,7 +94,7 @@ func (set Set) changes(texts map[string]string) map[string]string {
 		if texts[name] == "" && changes[origin.Find(texts, origin.ID(name, text))] != "" {
 			continue // it is renamed, possibly by a later request
 		}
-		if texts[name] == "" || set.legacy && !OnReadings(texts[name]) {
+		if texts[name] == "" || set.replaysWithoutAlerting && !OnReadings(texts[name]) {
 			changes[name] = ""
 		}
 	}

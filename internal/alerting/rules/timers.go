@@ -75,7 +75,7 @@ func (s *State) deadline(dev uint32, t *track, since int64) int64 {
 // accept readings up to legacyStaleAfter.
 func (s *State) catchUpTime(t *track) int64 {
 	if !t.stale || t.phase != firing || t.quiet || t.rule.Version != 0 || t.rule.OnOpen == nil ||
-		t.received-t.alert.Opened > legacyStaleAfter || s.legacy() || s.inAgent() {
+		t.received-t.alert.Opened > legacyStaleAfter || s.replaysWithoutAlerting() || s.inAgent() {
 		return math.MaxInt64
 	}
 	return t.received + 2*backlogPause
@@ -146,7 +146,7 @@ type urgent struct {
 
 // sortUrgent puts the highest severity first.
 func (s *State) sortUrgent(list []urgent) {
-	if !s.legacy() {
+	if !s.replaysWithoutAlerting() {
 		slices.SortStableFunc(list, func(a, b urgent) int { return cmp.Compare(b.severity, a.severity) })
 	}
 }

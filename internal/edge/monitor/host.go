@@ -10,16 +10,11 @@ import (
 	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/edge/reduce"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
-
-// level is the feature level of the components, except for rules and detectors, which use the latest. It fixes the format
-// of the agent's snapshots. cluster_test.go compares this combination with a shard at the latest level.
-const level = feature.Edge
 
 // host is the state that a snapshot replaces.
 type host struct {

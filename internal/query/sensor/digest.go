@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"sync"
 
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -12,13 +11,13 @@ import (
 func DigestQuery() []byte { return nil }
 
 // Digest identifies the settings by which a shard interprets readings.
-func Digest(texts map[string]string, meanings meaning.Set) []byte {
+func Digest(texts map[string]string, meanings earlierMeanings) []byte {
 	sum := sha256.Sum256(wire.AppendString(appendDocuments(nil, texts), meanings.Text()))
 	return sum[:]
 }
 
 func (s *State) digest(lock sync.Locker) []byte {
-	var meanings meaning.Set
+	var meanings earlierMeanings
 	lock.Lock()
 	texts := s.texts
 	if s.Meanings != nil {

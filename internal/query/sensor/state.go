@@ -10,7 +10,6 @@ import (
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 )
 
@@ -30,7 +29,7 @@ type State struct {
 	// OnChange, unless nil, is called after the declarations have changed.
 	OnChange func()
 	// Meanings, unless nil, apply to the sensors that no setting declares.
-	Meanings *meaning.Set
+	Meanings *earlierMeanings
 
 	// The rest is derived.
 	ordered    []*compiled
@@ -149,7 +148,7 @@ func (s *State) OfAbsent(subject filter.Device, name string) *Declaration {
 func (s *State) IgnoresNull(dev uint32, sensor string) bool {
 	d := s.ofName(dev, sensor)
 	if d == &undeclared || strings.HasPrefix(d.name, defaultPrefix) {
-		return s.Meanings != nil && s.Meanings.IgnoreNull
+		return s.replaysWithoutNull()
 	}
 	return d.IgnoreNull
 }

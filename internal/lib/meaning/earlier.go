@@ -7,6 +7,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
+// This file has the meanings that a cluster inherits from levels below feature.Minimum.
+
 // Kind is the kind and the name of the document in the meta group.
 const Kind = "compatibility"
 

@@ -7,6 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// This file has the list of alerts which only levels below feature.Minimum reach.
 // Below feature.Alerting, each section of the list has its own limits and its own place in snapshots.
 
 // alertsMax bounds the numbered alerts.

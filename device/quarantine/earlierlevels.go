@@ -1,0 +1,11 @@
+package quarantine
+
+import (
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// This file has the conditions for the behaviour which only levels below feature.Minimum reach.
+
+func replaysWithoutFairEviction(level uint32) bool { return level < feature.FairQuarantine }
+
+func replaysWithoutTopicWaits(level uint32) bool { return level < feature.Version13 }

@@ -1,0 +1,9 @@
+package states
+
+import (
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// This file has the conditions for the behaviour which only levels below feature.Minimum reach.
+
+func replaysWithoutUnlimitedTexts(level uint32) bool { return level < feature.Version13 }
