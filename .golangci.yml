@@ -41,8 +41,6 @@ linters:
         text: SA5011 # it does not always know that t.Fatal ends the test
       - path: cluster/mux/
         text: SA1019 # raft's deprecated fields travel too, because raft still reads them
-      - path: ^(device/anomalies/|api/expectedrerun\.go|bench/(lasting|nab)/)
-        text: 'SA1019: .*/anomaly\.(State|Packed|DeviceState) ' # they replay the earlier detector, or compare with it
 formatters:
   enable:
     - gofmt

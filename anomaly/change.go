@@ -2,7 +2,7 @@ package anomaly
 
 import "slices"
 
-// AlertKey identifies an open alert among those of its device, from feature level 22 on. A later alert has a larger key, and the key
+// AlertKey identifies an open alert among those of its device. A later alert has a larger key, and the key
 // of an alert that has ended can be used again. 0 is no alert.
 type AlertKey uint32
 

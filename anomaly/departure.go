@@ -50,7 +50,7 @@ const (
 	departureTold         // its alert has the critical grade
 	departureEstablished  // see freezes
 	departureLearned      // the series has taken the fault for its level
-	departureTracked      // it has a course, from feature level 22 on
+	departureTracked      // it has a course
 )
 
 const (

@@ -25,7 +25,7 @@ const (
 // its sensors are together, and its alert. The zero value is a fresh device. The order of
 // the fields leaves no gaps between them.
 //
-// Deprecated: Use Incident or Monitor. DeviceState belongs to the detector below feature level 19, which replay needs (EARLIER.md).
+// DeviceState belongs to the earlier detector (EARLIER.md), and is not part of the supported API. Use Incident or Monitor.
 type DeviceState struct {
 	last    int64
 	cadence float64 // mean time between messages with two sensors and more, us

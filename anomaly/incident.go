@@ -2,7 +2,7 @@ package anomaly
 
 import "math"
 
-// Incident merges the excursions and slow faults of a device's sensors into at most two alerts, from feature level 19 on. The zero
+// Incident merges the excursions and slow faults of a device's sensors into at most two alerts. The zero
 // value is a fresh device. It has no pointers and no padding.
 type Incident struct {
 	last         int64 // time of the newest message

@@ -1,6 +1,6 @@
 package anomaly
 
-// These margins adapt the limits of a series to its shape and its age, from feature level 20 on.
+// These margins adapt the limits of a series to its shape and its age.
 const (
 	// Values of Series.tail.
 	tailNormal = 5 * octave / 2 // normal noise stays below it

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// Range has the hourly means of a series in about the last month, from feature level 21 on. Those of a counter are its increases.
+// Range has the hourly means of a series in about the last month. Those of a counter are its increases.
 // It changes only when a window or a departure ends. The zero value is a range that has learned nothing.
 //
 // Each word has a bound in its upper 24 bits, as a float32 does. The lowest byte of the first word counts the windows for which the

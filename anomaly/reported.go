@@ -1,6 +1,6 @@
 package anomaly
 
-// From feature level 21 on, the alerts that a device reports can outlast those of its merger, which are called episodes here.
+// The alerts that a device reports can outlast those of its merger, which are called episodes here.
 // Every episode opens an alert. The alert stays open while an episode or a departure belongs to it. The merger therefore finds
 // the same events, however long an alert waits for an operator.
 

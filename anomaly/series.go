@@ -2,7 +2,7 @@ package anomaly
 
 import "math"
 
-// Series is the state of one sensor from feature level 19 on, apart from its Trend and its newest reading. The zero value is a fresh
+// Series is the state of one sensor, apart from its Trend and its newest reading. The zero value is a fresh
 // series. It has no pointers and no padding. The fields of a counter describe its increments.
 type Series struct {
 	level float64

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// From feature level 22 on, a device has an alert for each of its faults. An alert is the set of departures with the same key, and
+// A device has an alert for each of its faults. An alert is the set of departures with the same key, and
 // ends with the last of them. The merger only finds episodes. The tracker decides to which alert the news of an episode belongs.
 
 // tracker turns the verdict of the merger into changes of the alerts, for one message.

@@ -40,9 +40,7 @@ type rerun struct {
 func newRerun(alarmsPerMonth float64, sensors int) *rerun {
 	params := anomaly.DefaultParams()
 	params.AlarmsPerDeviceMonth = alarmsPerMonth
-	var s anomaly.State
-	s.SetSensors(sensors)
-	return &rerun{detector: anomaly.New(params), monitor: anomaly.MonitorOf(&s), last: store.Point{Time: math.MinInt64}}
+	return &rerun{detector: anomaly.New(params), monitor: freshMonitor(sensors), last: store.Point{Time: math.MinInt64}}
 }
 
 // step takes the next reading.
@@ -91,9 +89,7 @@ func decodeRerun(q *store.Query, cursor string) (*rerun, error) {
 	if b = b[rerunHeadBytes:]; b[0] == rerunMonitor {
 		b, err = anomaly.DecodeMonitor(b[1:], r.monitor, 1)
 	} else {
-		var s anomaly.State
-		b, err = anomaly.DecodeState(b, &s)
-		r.monitor = anomaly.MonitorOf(&s)
+		r.monitor, b, err = decodeEarlierMonitor(b)
 	}
 	if err != nil || len(b) > 0 || r.monitor.Len() != 1 {
 		return nil, errCursor(cursor)

@@ -48,7 +48,7 @@ func Once(request []byte, id ID, base uint64) []byte {
 // fencedMark takes the place of a request's ID, and announces a stamp before that ID.
 const fencedMark = "\x01"
 
-// Fenced adds the stamp of a connection's node to a request, from feature level 22. It follows Once.
+// Fenced adds the stamp of a connection's node to a request. It follows Once.
 func Fenced(request []byte, stamp fence.Stamp) []byte {
 	b := make([]byte, 0, len(request)+64)
 	b = wire.AppendString(append(b, request[:2]...), fencedMark)

@@ -60,7 +60,7 @@ func releaseBackup(t *testing.T, dir string) *repository {
 }
 
 // releaseLevels are the feature levels of the releases that have data.
-var releaseLevels = map[string]uint32{"4e0a2cd": 0, "e8015b3": 3, "8fc0f7b": 5, "a8cfdb5": feature.Management, "ff909a1": feature.Operations, "f3e0c94": feature.Fingerprints, "ecb3251": feature.Scale, "a7e21c0": feature.Marks,
+var releaseLevels = map[string]uint32{"4e0a2cd": 0, "e8015b3": 3, "8fc0f7b": 5, "a8cfdb5": feature.Management, "ff909a1": feature.Operations, "f3e0c94": 9, "ecb3251": feature.Scale, "a7e21c0": feature.Marks,
 	"2e102d9": feature.Analytics, "76360b9": feature.Prediction, "5e953d6": feature.Edge, "e670ce7": feature.Safeguards, "a8c5472": feature.Alerting, "bad8d29": feature.Efficiency,
 	"94ffd54": feature.Tiering, "3aab252": feature.Detection, "49141f5": feature.Version11, "fb0d371": feature.Version12, "17dc88c": feature.Version13}
 

@@ -12,7 +12,7 @@ type grading struct {
 	departures *anomaly.Departures // nil until it begins
 }
 
-// The memory of a departure and its map entry, in a replay without quotas and otherwise. Replicas must agree on it.
+// The memory of a departure and its map entry, without fault keys and with them. Replicas must agree on it.
 const (
 	departureBytes        = 208
 	trackedDepartureBytes = 352

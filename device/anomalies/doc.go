@@ -13,8 +13,8 @@
 // # Who calls what
 //
 //   - package readings calls Heard for every message, then Begin, Add for each reading, and Finish.
-//   - The shard's leader proposes what the functions of control.go encode, replays Unconfirmed events
-//     to package alerts after an election, and offers it Parts until their groups know them.
+//   - The shard's leader proposes what the functions of control.go encode, and offers package alerts
+//     Parts until their groups know them.
 //   - Package internal/alerting/history queries the list with Scan.
 //
 // # Invariants

@@ -22,7 +22,8 @@ func (s *State) Convert() {
 	}
 	s.series.pack()
 	s.trends.begin(s.devices)
-	packed, joints, trends := s.series.packed, s.joints, s.trends.devices
+	packed := s.series.packed
+	joints, trends := s.joints, s.trends.devices
 	s.allocate(true)
 	var sensors []anomaly.Sensor
 	var newest []anomaly.Newest

@@ -12,7 +12,7 @@ import (
 // the replicated state: whoever leads next tells them again, so that a node that
 // dies with events in its hands loses none of them. Indexes ascend.
 //
-// From feature level 16 nothing is sent from it. It only keeps recent events until the shard learns of a webhook.
+// Nothing is sent from it. It only keeps recent events until the shard learns of a webhook.
 type outbox []Event
 
 const (
@@ -108,7 +108,7 @@ func (s *State) ConfirmDue(delivered uint64, unheard bool) (upTo uint64, due boo
 	return delivered, len(o) > 0 && o[0].Index <= delivered
 }
 
-// TakeOutbox removes and returns the unconfirmed events. From feature level 16, the alert log keeps them instead.
+// TakeOutbox removes and returns the unconfirmed events. The alert log takes them over.
 func (s *State) TakeOutbox() []Event {
 	events := s.outbox
 	s.outbox = nil

@@ -18,7 +18,7 @@ const (
 const namesPrefix = "$sluice/names/"
 
 // NamesFilter returns the filter of a Take for the commands with some names. Such firmware cannot recognize a repeat, so it
-// gets each command at most once. It requires feature level 21.
+// gets each command at most once.
 func NamesFilter(names []string) string { return namesPrefix + strings.Join(names, "/") }
 
 // names returns nil unless the take has a NamesFilter.

@@ -24,7 +24,7 @@ type dupKeys struct {
 	// ahead holds the keys in ring of which a marked retry came first. The first
 	// transmission may still come, from a node that stood still.
 	//
-	// From feature level 22, it also has the entry horizonKey.
+	// It also has the entry horizonKey.
 	ahead map[telemetry.DupKey]arrival
 }
 

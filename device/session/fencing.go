@@ -15,7 +15,7 @@ const transitSlack = 250_000
 // microseconds. Clients that do not wait for their CONNACK can have two connections in either order within that time.
 const overtakenSlack = 100_000
 
-// Head is the first operation of a batch, from feature level 22.
+// Head is the first operation of a batch.
 type Head struct {
 	fence.Stamp
 	// Fenced makes the shard reject the other operations if the term is revoked.

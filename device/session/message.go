@@ -27,7 +27,7 @@ type Message struct {
 	// Refusable means that the publisher can be told of ErrNoMemory. Other messages that exceed the memory budget reach
 	// connected subscribers, and count as dropped for the rest.
 	Refusable bool
-	// AlwaysAcknowledged means that the publisher cannot be told of ErrFull, as with MQTT 3.1.1. From feature level 22, such
+	// AlwaysAcknowledged means that the publisher cannot be told of ErrFull, as with MQTT 3.1.1. Such
 	// a message is delivered even if it cannot be retained.
 	AlwaysAcknowledged bool
 	// InRound means that the publisher is in no hurry, so durable queues may wait for a common round. It does not travel.

@@ -31,7 +31,6 @@ const (
 	opProve      opKind = 15 // opConnect, behind a proof of who the client is
 	opNotice     opKind = 16 // a notice of a shard for the durable sessions of this one
 
-	// These exist from feature level 22.
 	opHead          opKind = 17 // the term of the batch, and revocations
 	opConfirm       opKind = 18 // asks whether a connection is the latest of its client
 	opSettled       opKind = 19 // all operations of an ended connection have an outcome
@@ -210,7 +209,7 @@ type Connected struct {
 	Received  []uint16
 	Subs      []Subscription
 
-	Predecessors []Predecessor // from feature level 22
+	Predecessors []Predecessor
 }
 
 func (c *Connected) append(dst []byte) []byte {

@@ -137,7 +137,7 @@ func (e *endedSessions) add(x endedSession) {
 // since returns 0 for an unknown client.
 func (e *endedSessions) since(client string) int64 { return e.latest[xxhash.Sum64String(client)].since }
 
-// fencingView is the part of a View that exists from feature level 22.
+// fencingView is the part of a View that holds the state of fencing.
 type fencingView struct {
 	terms, revoked fence.Table
 	unsettled      *btree.BTreeG[unsettledConn]

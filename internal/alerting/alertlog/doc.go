@@ -15,7 +15,7 @@
 //   - A receiver that was notified of an alert is notified of its end, whatever routes and silences say by then.
 //   - A shard keeps at most [ClosedMax] closed alerts. Those beyond are counted and named in [Status].
 //   - Stored alerts are immutable, so queries and snapshots read them without the lock.
-//   - From feature level 16, a change costs logarithmic time, and a query with a [Cursor] reads only changes.
+//   - A change costs logarithmic time, and a query with a [Cursor] reads only changes.
 //
 // Routes and silences are not replicated here. Package internal/alerting/notify passes them with each [Query], sends the result
 // and records it. FORMAT.md has the encoding.

@@ -50,7 +50,8 @@ func (s *State) step(step effects) {
 
 // miss records an alert that a limit has suppressed.
 func (s *State) miss(dev uint32, r *installed) {
-	if r.counters.Missed++; !s.replaysWithoutAlerting() {
+	r.counters.Missed++
+	if !s.replaysWithoutAlerting() {
 		s.devices.At(dev).history(r).missed = true
 	}
 }

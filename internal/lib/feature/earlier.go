@@ -7,8 +7,8 @@ const (
 	Replicas = 1 // the number of copies of a shard can be set, and the cluster has a store
 	// Times: attributes follow the time of the device, all replicas agree on what has left the windows
 	// of repeats, and flushes name rows that the store has already.
-	Times       = 2
-	Mappings    = 3 // which are settings now
+	Times = 2
+	// Level 3 has mappings, which level 4 keeps as settings.
 	Groups      = 4 // anomalies of many devices of a model are one, and the meta group has documents
 	Credentials = 5 // shards have the credentials of devices
 	Audit       = 5 // one of them has the audit log

@@ -2,6 +2,8 @@ package anomaly
 
 import "math"
 
+// This file converts the state of the earlier detector. See EARLIER.md.
+
 // Convert fills the Series of each sensor from its Packed, and returns the Incident that continues the alerts of the device.
 // newest has the newest reading of each sensor. Levels, profiles, noise, ranges and trends are kept. The usual peaks are
 // estimated from the tails, and have wider margins for the first days.

@@ -2,6 +2,8 @@ package anomaly
 
 import "math"
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // cycle finds what comes again and again at a pace of its own: a stroke, a beat, a
 // batch. A cycle begins where the series passes a height on one side of its level.
 // When beginnings follow one another regularly, the profile that otherwise is one

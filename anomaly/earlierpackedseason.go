@@ -2,6 +2,8 @@ package anomaly
 
 import "math"
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // A packed bin of the profile or of the week has 12 bits of its value above 4 bits of its visits. The values have one
 // unit, a power of two, so that packing them again changes none but the one that has learned.
 const (

@@ -1,16 +1,12 @@
 package anomaly
 
-const (
-	features = 7  // see the feature* constants
-	hours    = 24 // bins of the time-of-day profile
-	weekdays = 7
-)
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
 
 // State is what the detector knows of one series. The zero value is a fresh
 // series. It holds no pointer and is a plain value: copying it forks the series.
 // FORMAT.md has the order of the fields in a snapshot; here it leaves no gaps.
 //
-// Deprecated: Use Series or Monitor. State belongs to the detector below feature level 19, which replay needs (EARLIER.md).
+// State belongs to the earlier detector (EARLIER.md), and is not part of the supported API. Use Series or Monitor.
 type State struct {
 	// time
 	last    int64   // device time of the newest reading, us
@@ -87,8 +83,6 @@ func (s *State) SetSensors(n int) {
 		s.sensors, s.bar = n, 0
 	}
 }
-
-func sensorsOf(n int) uint16 { return uint16(min(max(n, 1), 65535)) }
 
 // Readings is how many readings the series has learned from.
 func (s *State) Readings() int { return int(s.n) }

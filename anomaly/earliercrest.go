@@ -1,5 +1,7 @@
 package anomaly
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // crest is the tail of a device's most surprising sensor, message by message. Its
 // variable is in nats already: it falls by about e per unit, but begins
 // anywhere. Thirty sensors that go their own ways have a surprising one in every

@@ -1,5 +1,7 @@
 package anomaly
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // AddPacked is Add for a series that is packed; newest is its newest reading before this one. Finish changes p, which
 // must stay where it is until then. A series that is in a message twice learns from the later reading only.
 func (d *Detector) AddPacked(r *Row, p *Packed, newest Newest, t int64, x float64) *Verdict {

@@ -2,6 +2,8 @@ package anomaly
 
 import "math"
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // Each sensor of a device has a partner: the one that it moves with most. What the
 // partner does not explain of its deviation is small as long as the relation holds. A
 // valve that closes breaks it, while flow and pressure both stay within their range.

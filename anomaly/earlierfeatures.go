@@ -5,22 +5,7 @@ import (
 	"math/bits"
 )
 
-// The features of a reading, in the order of State.q and State.ex.
-const (
-	featureSpike  = 0 // |innovation| in noise scales
-	featureDev    = 1 // |deviation from level and season|
-	featureLevel  = 2 // |short mean of the deviation|
-	featureSpread = 3 // ratio of the short mean of |innovation| to its long mean, or the inverse
-	featureRange  = 4 // distance outside of the range seen, in spans
-	featureRun    = 5 // length of a run of equal values
-	featureDrift  = 6 // |long mean of the deviation|
-
-	tailRate  = 0.02 // a feature is surprising above its own 98 % quantile
-	shortMean = 0.06 // memory of the short means: about 16 readings
-	longMean  = 0.01 // memory of the long mean: about 100 readings
-	softCap   = 12.0 // nats of one feature beyond which its surprise grows as a logarithm
-	agreement = 0.65 // what the features behind the largest count for
-)
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
 
 // weights of the features in the combined surprise. Equal but for three: an
 // innovation alone is one reading and the rest are many, the deviation much of what spike and level see, the spread ratio much
@@ -168,13 +153,6 @@ func (s *State) lower(v *[features]float64, n uint32) (above uint8) {
 	return above
 }
 
-const (
-	grainAfter  = 16    // steps after which the smallest is believed
-	grainPart   = 0.5   // of it, the least mean excess: one step further is two nats
-	grainForget = 0.001 // that it grows by at each step
-	grainMax    = 1e37
-)
-
 // coarsen keeps the mean excesses from falling below what coarse values can tell.
 // A series of whole degrees, or one that is on or off, has no readings between its
 // steps; how rare the next step is, nothing can say before it was there a few
@@ -195,15 +173,6 @@ func (s *State) coarsen(f *forecast, v *[features]float64) {
 		s.ex[featureRange] = larger32(s.ex[featureRange], float32(smaller(g/(s.hi-s.lo+f.unit), grainMax)))
 	}
 }
-
-const (
-	movesMost   = 200 // steps that are counted
-	movesSparse = 10  // readings per step from which a series hardly ever moves
-	firstMove   = 2.3 // nats: the first step in n readings is as rare as one in 10 n
-	nextMove    = 1.0 // nats: a step like k before is as rare as e times one in n/k,
-	knownMove   = 0.5 // and says half of that: someone switches it
-	unbounded   = 1e3 // nats
-)
 
 // rarity bounds the surprise of a step of a series that hardly ever moves, a switch
 // or a command: how rare it is, nothing can say better than the steps there were.

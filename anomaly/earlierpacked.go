@@ -1,5 +1,7 @@
 package anomaly
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // Packed is what a series keeps between two readings: a State in 256 bytes, without the digits that decide
 // nothing and without the newest reading, which whoever keeps series has anyway. The zero value is a fresh
 // series. It holds no pointer. DESIGN.md says which precision is needed.
@@ -8,7 +10,7 @@ package anomaly
 // the tails (one that is surprising, and every 16th), the alert (one that is alone in its message) and the season (the
 // first of an hour). They have the names of State, and an order that leaves no gaps.
 //
-// Deprecated: Use Series. Packed belongs to the detector below feature level 19, which replay needs (EARLIER.md).
+// Packed belongs to the earlier detector (EARLIER.md), and is not part of the supported API. Use Series.
 type Packed struct {
 	// model
 	level float64
@@ -47,12 +49,6 @@ type Packed struct {
 	exponent uint8
 	profile  [hours]uint16
 	week     [weekdays]uint16
-}
-
-// Newest is the newest reading of a series: of those with the latest time the one that came last.
-type Newest struct {
-	Time  int64
-	Value float64
 }
 
 // Where the fields of Packed.marks begin, above 10 bits of rising.
@@ -113,13 +109,6 @@ func (p *Packed) Excuse(c Cause) {
 	s.Excuse(c)
 	p.packTold(&s)
 }
-
-const (
-	sumMax = 1e38 // a float32 holds it
-	// outward keeps the ends of the range from being rounded inward, where the very reading that set one
-	// would lie outside.
-	outward = 1 + 1.0/(1<<23)
-)
 
 func (p *Packed) packModel(s *State) {
 	p.level, p.counts, p.ballot = s.level, s.counts, s.ballot
@@ -261,11 +250,4 @@ func (p *Packed) unpackAlert(s *State) {
 	s.habit, s.worst, s.lasting, s.quiet = p.habit, p.worst.float(), p.lasting.float(), p.quiet
 	s.peak, s.slow = get24(p.fading[:]), get24(p.fading[3:])
 	s.causeOf, s.open = Cause(p.fading[0]>>1), p.fading[0]&1 != 0
-}
-
-func bit(b bool) uint16 {
-	if b {
-		return 1
-	}
-	return 0
 }

@@ -6,6 +6,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/format"
 )
 
+// This file belongs to the earlier detector, which only levels below feature.Minimum run. See EARLIER.md.
+
 // deviceVersion is the first byte of a serialised DeviceState; of those from
 // deviceFirst on what still means the same is read, so that a new detector starts
 // warm: 1 had another alert and no tail of the whole, 2 lacks what walkThirdDevice visits,
