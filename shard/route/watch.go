@@ -3,12 +3,7 @@ package route
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
-	"strconv"
-	"strings"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -31,37 +26,6 @@ func (r *Router) CallDevice(ctx context.Context, device string, request []byte) 
 		}
 		return r.Call(ctx, id, request)
 	})
-	return err
-}
-
-// Acknowledge records that a user is handling an anomaly, or withdraws that if user is empty. ErrNotFound when no shard lists it.
-func (r *Router) Acknowledge(ctx context.Context, alert, user string) error {
-	return r.callAnomaly(ctx, alert, anomalies.Acknowledge(alert, user))
-}
-
-// callAnomaly sends a request to the shard that lists an anomaly.
-func (r *Router) callAnomaly(ctx context.Context, alert string, request []byte) error {
-	err := fmt.Errorf("anomaly %q: %w", alert, device.ErrNotFound)
-	finding := telemetry.SourceOf(alert) != "" || strings.HasPrefix(alert, anomalies.EdgePrefix)
-	if !finding {
-		home, _, ok := strings.Cut(alert, "-")
-		id, bad := strconv.ParseUint(home, 10, 32)
-		if !ok || bad != nil || id >= uint64(r.dir.Groups()) {
-			return err
-		}
-		if _, err = r.Call(ctx, telemetry.ShardID(id), request); !errors.Is(err, device.ErrNotFound) {
-			return err
-		}
-	}
-	// The id names the shard that has opened it, which its device may have left; that of a finding names none.
-	found, asked := r.Anomalies(ctx, anomalies.Filter{ID: alert, From: math.MinInt64, To: math.MaxInt64, Limit: 1})
-	if asked != nil && finding {
-		return asked
-	}
-	if asked != nil || len(found) == 0 || found[0].ID != alert {
-		return err
-	}
-	_, err = r.Call(ctx, telemetry.ShardOf(found[0].Device, r.dir.Shards()), request)
 	return err
 }
 

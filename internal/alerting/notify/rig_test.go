@@ -155,10 +155,6 @@ func (c *testCluster) Call(_ context.Context, id telemetry.ShardID, request []by
 	return nil, c.shards[id].Call(request)
 }
 
-func (c *testCluster) Acknowledge(context.Context, string, string) error {
-	return errors.ErrUnsupported
-}
-
 func (c *testCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	httptrace.ContextClientTrace(req.Context()).GotConn(httptrace.GotConnInfo{})
 	body, _ := io.ReadAll(req.Body)

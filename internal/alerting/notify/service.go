@@ -32,7 +32,6 @@ import (
 type Shards interface {
 	Peek(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
 	Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
-	Acknowledge(ctx context.Context, anomaly, user string) error
 }
 
 // Meta is the meta group. It is implemented by *meta.Meta.
@@ -292,14 +291,6 @@ func (s *Service) test(ctx context.Context, name string) (alertapi.ReceiverTest,
 	out := r.send(ctx, []alertlog.Item{testItem(now)}, now)
 	result.Delivered, result.Response = out.delivered && !out.partial, out.response
 	return result, nil
-}
-
-// Acknowledge implements api.Notifications.
-func (s *Service) Acknowledge(ctx context.Context, anomaly, user string) error {
-	if err := s.available(); err != nil {
-		return err
-	}
-	return s.deps.Shards.Acknowledge(ctx, anomaly, clip(user, patternBytesMax))
 }
 
 func (s *Service) reports() map[string]report {

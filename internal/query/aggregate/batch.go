@@ -22,8 +22,7 @@ type batch struct {
 	edges    edges
 	selected scan.Sensors
 
-	current  int               // the device that is being evaluated
-	expected map[string]uint64 // its readings by sensor, if the source has no rollups
+	current int // the device that is being evaluated
 }
 
 // method is the way in which a device is read.
@@ -192,7 +191,6 @@ func (b *batch) finish(ctx context.Context) error {
 	if err := b.leaveRange(ctx); err != nil {
 		return err
 	}
-	b.checkCounts()
 	if b.current%yieldEvery == 0 || b.device.cells > yieldEvery {
 		b.work.Yield()
 		if err := ctx.Err(); err != nil {

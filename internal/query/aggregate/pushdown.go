@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/sluice-iot/sluice/store"
 )
@@ -37,7 +36,7 @@ func (e *evaluator) storeSpans() []span {
 
 // pushesDown reports whether the store computes buckets. A database has no first values.
 func (e *evaluator) pushesDown() bool {
-	return e.shard.Buckets != nil && e.summable() && (e.shard.NoRollups || !e.needs(kindFirst))
+	return e.shard.Buckets != nil && e.summable() && !e.needs(kindFirst)
 }
 
 // pushDown chooses the method of each device, and runs the statements for many devices.
@@ -104,10 +103,9 @@ var errNoFirst = errors.New("the store does not report first values")
 
 // addStored adds the buckets that the store computes for the current device.
 func (b *batch) addStored(ctx context.Context) error {
-	b.expected = nil
 	switch b.methods[b.current] {
 	case methodScan:
-		return b.readCounts(ctx)
+		return nil
 	case methodShared:
 		for _, bucket := range b.buckets[b.current] {
 			b.addBucket(&bucket)
@@ -127,9 +125,6 @@ func (b *batch) addStored(ctx context.Context) error {
 	}
 	b.reset(b.device.id, b.device.periods)
 	b.enterRange()
-	if err := b.readCounts(ctx); err != nil {
-		return err
-	}
 	return b.scan(ctx, []int{b.current})
 }
 
@@ -176,32 +171,4 @@ func (b *batch) eachPage(ctx context.Context, q store.Aggregate, firstSeries int
 		}
 	}
 	return nil
-}
-
-// readCounts and checkCounts detect expired readings if the source has no rollups.
-func (b *batch) readCounts(ctx context.Context) error {
-	if !b.shard.NoRollups {
-		return nil
-	}
-	b.expected = map[string]uint64{}
-	return b.eachBucket(ctx, []span{{b.From, b.To, 366 * day}}, func(bucket *store.Bucket) error {
-		b.expected[bucket.Sensor] += bucket.Count
-		return nil
-	})
-}
-
-func (b *batch) checkCounts() {
-	var expired []string
-	for sensor, missing := range b.expected {
-		for _, c := range b.series(sensor).cells {
-			missing -= min(missing, c.count)
-		}
-		if missing > 0 {
-			expired = append(expired, sensor)
-		}
-	}
-	if len(expired) > 0 {
-		b.fail(refuse("readings of sensor %q in this time range have expired: select a later time range, "+
-			"or use only avg, min, max, last, count and sum", slices.Min(expired)))
-	}
 }

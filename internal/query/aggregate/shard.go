@@ -34,8 +34,6 @@ type Shard struct {
 	Past        Past
 	Retirements Retirements
 	Source      scan.Source
-	// NoRollups says that Source ignores scan.Request.Rollups. Buckets is then required.
-	NoRollups bool
 	// Buckets and BucketsOfMany are nil unless they are cheaper than a scan.
 	Buckets       func(context.Context, store.Aggregate) ([]store.Bucket, error)
 	BucketsOfMany func(context.Context, *store.AggregateMany) ([]store.DeviceBuckets, error)
@@ -213,7 +211,7 @@ func (j *job) list(ctx context.Context, ids []string, limit int) (err error) {
 		}
 		return errPageFull
 	})
-	if j.resumable() && (!j.shard.NoRollups || j.Plain()) { // checkCounts needs all readings
+	if j.resumable() {
 		j.wanted = j.Limit
 	}
 	for {
