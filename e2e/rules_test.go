@@ -24,12 +24,12 @@ func testRulesOnReadings(t *testing.T) {
 	defer cl.Close()
 	m := managed{t, c, cl}
 	freezers := strings.Fields("f0 f1 f2 f3 f4 f5 f6 f7 f8")
-	began := time.Now().Add(-30 * time.Minute).Truncate(time.Second)
-	report := func(minute int, sensors string, devices ...string) {
+	began := time.Now().Add(-4 * time.Minute).Truncate(time.Second) // a reading that is over ten minutes old causes no action
+	report := func(step int, sensors string, devices ...string) {
 		t.Helper()
 		var lines []byte
 		for _, id := range devices {
-			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{%s}}`+"\n", id, began.Unix()+int64(60*minute), sensors)
+			lines = fmt.Appendf(lines, `{"device_id":%q,"timestamp":%d,"sensors":{%s}}`+"\n", id, began.Unix()+int64(10*step), sensors)
 		}
 		testenv.Eventually(t, "the readings are accepted", func() error {
 			counts, err := cl.Publish(t.Context(), lines, "")
@@ -58,7 +58,7 @@ func testRulesOnReadings(t *testing.T) {
 	m.says("!condition, character 15: found", "rule", "set", "x", "temperature > > 1")
 	m.says(`has reported the sensor "temprature"; the closest name is "temperature"`, "rule", "set", "typo", "temprature > 1")
 	m.says(`typo: no device has reported the sensor "temprature"`, "rule", "list")
-	rule := []string{"temperature > -15", "--for", "10m", "--clear", "temperature < -17", "--devices", `group = "freezers"`, "--severity", "80"}
+	rule := []string{"temperature > -15", "--for", "100s", "--clear", "temperature < -17", "--devices", `group = "freezers"`, "--severity", "80"}
 	m.says("is active", slices.Concat([]string{"rule", "set", "freezer-warm"}, rule,
 		[]string{"--on-open-command", "cool", "--on-open-desired", `{"alarm":true}`, "--on-clear-command", "rest"})...)
 

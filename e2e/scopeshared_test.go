@@ -23,8 +23,8 @@ func (m team) checkSharedTexts() {
 		{title: North and ZZMARK-group, sensors: [v, zzmark_v], where: 'group in ("north", "zzmark-group")'},
 		{title: Labels, promql: 'sum(v{group=~"north|zzmark-group"}) or sum(zzmark_v)'},
 		{title: Later, sensors: [not_sent_yet], where: 'id != "zzmark" and last_seen < -1d'}]}}`, "apply -f - --owner dashboards")
-	m.asRoot("POST /api/v1/silences", `{"match":{"attributes":{"zzmark_key":["zzmark"]}},"duration":"1h"}`)
-	m.asRoot("POST /api/v1/silences", `{"match":{"sensors":["zzmark_v"]},"duration":"1h"}`)
+	m.asRoot("POST /api/v1/silences", `{"match":{"attributes":{"zzmark_key":["zzmark"]},"rules":["both"]},"duration":"1h"}`)
+	m.asRoot("POST /api/v1/silences", `{"match":{"sensors":["zzmark_v"],"rules":["both"]},"duration":"1h"}`)
 	m.asRoot("POST /api/v1/silences", `{"match":{"devices":["zzmark*"],"rules":["both"]},"duration":"1h"}`)
 	m.asRoot("POST /api/v1/silences", `{"match":{"rules":["theirs"]},"duration":"1h"}`)
 
@@ -35,7 +35,7 @@ func (m team) checkSharedTexts() {
 	if text := strings.ToLower(shared + lists); strings.Contains(text, marker) || strings.Contains(text, "secret") || strings.Contains(text, "theirs") {
 		m.t.Errorf("the team reads texts about other devices: %s", text)
 	}
-	m.expect(200, "GET /dashboards/shared", "", "own-1")
+	m.expect(200, "GET /dashboards/shared", "", "North and hidden")
 	m.expect(200, "GET /search?q=secret", "")
 	wants(m.t, "the dashboard of an admin", m.asRoot("GET /api/v1/dashboards/shared", ""), "zzmark-group")
 }

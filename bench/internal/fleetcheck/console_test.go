@@ -70,7 +70,7 @@ func operationPages(f ref.Fleet) []check {
 		{path: "/alerts?rule=tamper", want: listsDevices(f.Only("sim-00001"))},
 		{path: "/alerts/$ANOMALY", want: shows(`Rule tamper on sim-00001 .*tamper is 1 `)},
 		{path: "/alerts?state=all", want: matches(`href="/alerts/\w`)},
-		{path: "/alerts/$ANOMALY", want: shows(`Rule tamper on sim-00001 .*tamper is 1 `)},
+		{path: "/anomalies/$ANOMALY", want: shows(`Rule tamper on sim-00001 .*tamper is 1 `)},
 		{path: "/rules", want: shows(`tamper firing on 1 device `)},
 		{path: "/rules/edit?try=1&where=" + url.QueryEscape("battery < 35") + "&for=0s&clear=" + url.QueryEscape("battery > 40"),
 			want: shows(`fired %s times? on %[1]s device`, grouped(len(f.Where(lowBattery))))},
