@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
 	"github.com/sluice-iot/sluice/api/internal/apply"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -108,7 +109,7 @@ func routes(receivers map[string]string) (list []alertlog.Matcher) {
 }
 
 func (r *reviewer) reviewAlarmRoutes(q *rules.CoverageQuery) {
-	getsAlarms := func(m alertlog.Matcher) bool { return slices.Contains(m.Kinds, string(telemetry.AlertCluster)) }
+	getsAlarms := func(m alertlog.Matcher) bool { return alertapi.GetsAlarms(alertapi.AlertMatcher(m)) }
 	if slices.ContainsFunc(q.Routes, getsAlarms) && !slices.ContainsFunc(q.NextRoutes, getsAlarms) {
 		r.add(r.cause("receiver"), v1.EffectUnrouted, 0, false, "the alarms of the cluster no longer reach a receiver")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sluice-iot/sluice/telemetry"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
@@ -41,7 +42,9 @@ func (p *pager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, a := range body.Alerts {
-		p.alerts[a.ID] = a
+		if a.Kind != telemetry.AlertCluster { // the monitor judges alarms
+			p.alerts[a.ID] = a
+		}
 	}
 }
 

@@ -275,7 +275,26 @@ func TestClusterAlarms(t *testing.T) {
 		write(c, &c.alarms, down)
 		c.expect(0, 119*time.Second)
 		c.expect(1, 10*time.Second)
-	}, webhookType, webhookType+`,"match":{"kinds":["cluster"]}`)
+	}, webhookType+`,"match":{"kinds":["rule"]}`, webhookType+`,"match":{"kinds":["cluster"]}`)
+}
+
+func TestReceiverWithoutFiltersGetsCriticalAlarms(t *testing.T) {
+	for name, settings := range map[string]string{"none": webhookType, "severity": webhookType + `,"match":{"severity_min":75}`} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(c *testCluster, _ *Service) {
+				warning := alarm.New(alarm.ClockSkew, "node/n1", "the clock is wrong")
+				write(c, &c.alarms, []alarm.Alarm{warning})
+				c.expect(0, time.Minute)
+
+				critical := alarm.New(alarm.QuorumLost, "", "no quorum")
+				write(c, &c.leader, "")
+				write(c, &c.alarms, []alarm.Alarm{warning, critical})
+				if got := c.expect(1, time.Minute)[0]; got.path != "/r0" || len(got.Alerts) != 1 || got.Alerts[0].Alarm != critical {
+					c.Errorf("%s got %s, want only %s at /r0", got.path, got.body, critical.Code)
+				}
+			}, settings, webhookType+`,"match":{"devices":["*"]}`)
+		})
+	}
 }
 
 func TestPastTenseLeavesTheTextOfDevices(t *testing.T) {

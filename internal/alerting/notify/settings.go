@@ -15,7 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/origin"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const (
@@ -94,7 +93,7 @@ func (s *Service) config() *config {
 // alarmReceivers returns the names of the receivers of cluster alarms.
 func (c *config) alarmReceivers() (names []string) {
 	for _, name := range c.names {
-		if r := c.receivers[name]; r != nil && slices.Contains(r.Match.Kinds, string(telemetry.AlertCluster)) {
+		if r := c.receivers[name]; r != nil && alertapi.GetsAlarms(r.Match) {
 			names = append(names, name)
 		}
 	}

@@ -130,6 +130,10 @@ func (w *worker) fetch(ctx context.Context, r *receiver) {
 	w.changesSeen = changes
 	limit := max(queuedMax/max(len(w.shards), 1), alertlog.ItemsMax)
 	inParallel(ctx, len(outdated), func(ctx context.Context, i int) {
+		query := query
+		if outdated[i] == w.alarmQueue && len(r.Match.Kinds) == 0 { // warnings go only to receivers that ask for them
+			query.Route.SeverityMin = criticalAlarmSeverity
+		}
 		if err := outdated[i].fetch(ctx, query, r, limit); err != nil {
 			w.logger.Debug("cannot read due alerts", "receiver", w.name, "err", err)
 		}
