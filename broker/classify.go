@@ -37,6 +37,8 @@ func (c *conn) classify(p *publish) {
 		p.forwardOnly = !p.mustDeliver
 		if p.mustDeliver {
 			p.May = mayStore(c.rights, p.Topic, c.mayWrite)
+		} else if c.awaitsMapping(p) && c.ownsTopic(p.Topic) && !c.b.hasAudience(p) {
+			c.keepUnmapped(p)
 		}
 	case topic.Kind == telemetry.TopicDevice:
 		p.Device = topic.ID
@@ -70,12 +72,17 @@ func (p *publish) refusePermanently(code packets.Code) {
 	p.Quarantine = code.Reason
 }
 
-// deny refuses a publish that no policy allows. The refusal is permanent for telemetry, and for any payload that the client has
-// declared to be telemetry.
+// deny refuses a publish that no policy allows. The refusal is permanent for telemetry, for any payload that the client has
+// declared to be telemetry, and for a message that a later mapping may read.
 func (c *conn) deny(p *publish, declared bool) {
 	if p.QoS > 0 && c.version < 5 {
 		if device, ok := c.peek(p); ok || declared {
 			p.Device = device
+			p.refusePermanently(codeNoPublish)
+			return
+		}
+		if c.awaitsMapping(p) {
+			p.Device = c.ownDevice()
 			p.refusePermanently(codeNoPublish)
 			return
 		}

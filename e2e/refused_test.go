@@ -85,10 +85,11 @@ func TestRefusedTelemetryIsQuarantinedAndReplayed(t *testing.T) {
 		}
 		list = append(list, m)
 	}
-	cases = cases[:len(cases)-1]
 	if len(list) != len(cases) {
 		t.Fatalf("%d messages in quarantine, want %d: %+v", len(list), len(cases), list)
 	}
+	succeeds(t, n, "quarantine", "drop", list[0].ID) // no mapping will cover chat/room
+	cases = cases[:len(cases)-1]
 	alarmed := func() bool {
 		stdout, _, _ := try(t, "status", "--api", "http://"+n.HTTP)
 		return strings.Contains(stdout, "wait in quarantine")
