@@ -36,6 +36,7 @@ type Backups interface {
 	WriteFirmware(ctx context.Context, backup, sha256 string, size int64, file io.Reader) error
 	FinishRestore(context.Context, *transfer.Finish) (transfer.Started, error)
 	// ReportBackup records a complete backup. An alarm follows unless another is reported within maxAge, or that is 0.
+	// A negative maxAge declares no age, and satisfies only the default expectation of a daily backup.
 	ReportBackup(ctx context.Context, maxAge time.Duration) error
 }
 
@@ -170,6 +171,9 @@ func reportingBackups(b Backups) []backupRoute {
 	return []backupRoute{
 		{"backup-report", http.MethodPut, "backup/latest", "Report a complete backup", []string{"max_age_seconds"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
+				if !p.query.Has("max_age_seconds") {
+					return checked(p, time.Duration(-1), func(age time.Duration) (any, error) { return struct{}{}, b.ReportBackup(r.Context(), age) })
+				}
 				return checked(p, p.unsigned("max_age_seconds", p.query.Get("max_age_seconds"), 32), func(seconds uint64) (any, error) {
 					return struct{}{}, b.ReportBackup(r.Context(), time.Duration(seconds)*time.Second)
 				})

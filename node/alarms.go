@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/control/backupwatch"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -23,6 +25,7 @@ func (n *node) addAlarms() {
 	n.alarms.RegisterOwn(
 		n.admission.AlarmDetails, n.certificates.Alarms, n.retention.Alarms, n.mergeAlarms,
 		n.lostValueAlarms,
+		singleAlarm(alarm.DiskFilling, n.diskAlarm),
 		singleAlarm(alarm.MemoryFilling, n.memory.Alarm),
 		health.Coded(alarm.GrowthRefused, n.host.MemoryAlarms),
 		health.Coded(alarm.OwnerRefused, n.memory.QuotaAlarms),
@@ -44,6 +47,7 @@ func (n *node) addAlarms() {
 		health.Coded(alarm.MigrationStalled, n.migration.Alarms),
 		health.Coded(alarm.QuarantineFull, n.host.QuarantineAlarms),
 		health.Coded(alarm.QuarantineWaiting, n.host.QuarantineWaitingAlarms),
+		health.Coded(alarm.QuarantineInvalid, n.host.QuarantineInvalidAlarms),
 		health.Coded(alarm.NodeDuplicated, n.gossip.Twins),
 		health.Coded(alarm.DataDamaged, n.segmentTroubles),
 	)
@@ -100,4 +104,12 @@ func (n *node) damagedReplicas() (out []string) {
 func (n *node) backupAlarms() []alarm.Alarm {
 	state := n.meta.State()
 	return backupwatch.Alarms(state.Settings[backupwatch.Name].Texts[backupwatch.Name], state.ClusterID, time.Now())
+}
+
+// diskAlarm is silent on simulated machines and in development clusters, whose disk belongs to other programs too.
+func (n *node) diskAlarm() string {
+	if n.sys.listen != nil || os.Getenv(backlog.SharedDiskEnv) != "" {
+		return ""
+	}
+	return backlog.UsageAlarm(backlog.Free(n.cfg.Node.Data), backlog.Capacity(n.cfg.Node.Data))
 }

@@ -588,6 +588,7 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.applyRetention(ctx) })
 	following.Go(func() { n.watchGrace(ctx) })
 	following.Go(func() { n.watchHold(ctx) })
+	following.Go(func() { n.expectBackups(ctx) })
 	following.Go(func() { n.keepLimits(ctx) })
 	following.Go(func() { n.maintainTier(ctx) })
 	following.Go(func() { n.copyDeclarations(ctx) })

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/device/quarantine"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -36,13 +37,22 @@ func (h *Host) QuarantineAlarms() []string {
 
 // QuarantineWaitingAlarms reports the messages in the shards led here that wait for a permission or a mapping.
 func (h *Host) QuarantineWaitingAlarms() []string {
+	return h.quarantineAlarms((*machine.Machine).QuarantineWaiting, "wait in quarantine for a permission or a mapping", "sluice quarantine list --waiting")
+}
+
+// QuarantineInvalidAlarms reports the invalid messages in the shards led here.
+func (h *Host) QuarantineInvalidAlarms() []string {
+	return h.quarantineAlarms((*machine.Machine).QuarantineInvalid, "are in quarantine because they are invalid", "sluice quarantine list")
+}
+
+func (h *Host) quarantineAlarms(find func(*machine.Machine) (int, quarantine.Message), state, command string) []string {
 	var total int
 	var oldest quarantine.Message
 	for _, s := range h.all() {
 		if s.raft.State() != raft.Leader {
 			continue
 		}
-		count, first := s.machine.QuarantineWaiting()
+		count, first := find(s.machine)
 		if count > 0 && (total == 0 || first.Received < oldest.Received) {
 			oldest = first
 		}
@@ -52,6 +62,6 @@ func (h *Host) QuarantineWaitingAlarms() []string {
 		return nil
 	}
 	expires := time.UnixMicro(oldest.Expires()).UTC().Format(time.RFC3339)
-	return []string{fmt.Sprintf("%d messages wait in quarantine for a permission or a mapping; the first is from %.128q (%.200s) and expires at %s: "+
-		"fix the cause, then replay or drop them (sluice quarantine list --waiting)", total, oldest.Sender(), oldest.Reason, expires)}
+	return []string{fmt.Sprintf("%d messages %s; the first is from %.128q (%.200s) and expires at %s: "+
+		"fix the cause, then replay or drop them (%s)", total, state, oldest.Sender(), oldest.Reason, expires, command)}
 }

@@ -78,8 +78,12 @@ func (c *Client) FinishRestore(ctx context.Context, q *transfer.Finish) (transfe
 }
 
 // ReportBackup tells the cluster of a complete backup. It raises an alarm unless another is reported within maxAge, or that is 0.
+// A negative maxAge, which needs feature level 23, satisfies only the default expectation of a daily backup.
 func (c *Client) ReportBackup(ctx context.Context, maxAge time.Duration) error {
-	query := url.Values{"max_age_seconds": {fmt.Sprint(int64(maxAge / time.Second))}}
+	query := url.Values{}
+	if maxAge >= 0 {
+		query.Set("max_age_seconds", fmt.Sprint(int64(maxAge/time.Second)))
+	}
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPut, path: "/api/v1/backup/latest", query: query})
 	return err
 }

@@ -3,7 +3,10 @@ package devcluster
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
+
+	"github.com/sluice-iot/sluice/ingest/backlog"
 )
 
 // Process is a running node.
@@ -35,7 +38,7 @@ func (o *Options) launch(args []string, logFile string) (p Process, pid int, err
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout = log
 	cmd.Stderr = log
-	cmd.Env = append(os.Environ(), o.Environ...)
+	cmd.Env = slices.Concat(os.Environ(), []string{backlog.SharedDiskEnv + "=1"}, o.Environ)
 	// In its own process group, the node does not receive Ctrl-C, so that Stop can end the nodes in the right order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !o.OwnSessions, Setsid: o.OwnSessions}
 	if err := cmd.Start(); err != nil {

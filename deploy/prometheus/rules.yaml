@@ -335,6 +335,8 @@ groups:
             and on (cluster_id) ALERTS{alertname="SluiceDatabaseDown", alertstate="firing"})
           unless (code_subject:sluice_critical_alarm:max{code=~"disk_full|telemetry_rejected"}
             and on (cluster_id) ALERTS{alertname="SluiceDiskFilling", alertstate="firing", severity="critical"})
+          unless (code_subject:sluice_critical_alarm:max{code="disk_filling"}
+            and on (cluster_id) ALERTS{alertname="SluiceDiskFilling", alertstate="firing"})
           unless (code_subject:sluice_critical_alarm:max{code="growth_refused"}
             and on (cluster_id) ALERTS{alertname="SluiceMemoryFilling", alertstate="firing", severity="critical"})
         for: 5m

@@ -23,6 +23,13 @@ func (m *Machine) QuarantineWaiting() (count int, first quarantine.Message) {
 	return m.quarantine.Waiting()
 }
 
+// QuarantineInvalid is quarantine.State.Invalid.
+func (m *Machine) QuarantineInvalid() (count int, first quarantine.Message) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.quarantine.Invalid()
+}
+
 // QuarantineLargestSender is quarantine.State.LargestSender.
 func (m *Machine) QuarantineLargestSender() (sender string, count int) {
 	m.mu.Lock()

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/internal/child"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/testcluster"
@@ -187,10 +188,13 @@ func (c *cluster) httpClient(token string) *http.Client {
 	return &http.Client{Transport: bearer{&http.Transport{DialTLSContext: dial, ResponseHeaderTimeout: 5 * time.Minute}, token}}
 }
 
-// healthy fails while the cluster has an alarm.
+// unexpected is false for the alarm that the faulty device raises throughout.
+func unexpected(a alarm.Alarm) bool { return a.Code != alarm.QuarantineInvalid }
+
+// healthy fails while the cluster has an unexpected alarm.
 func (c *cluster) healthy(ctx context.Context) error {
 	status, err := c.api.Status(ctx)
-	if err == nil && len(status.Alarms) > 0 {
+	if err == nil && slices.ContainsFunc(status.AlarmDetails, unexpected) {
 		err = fmt.Errorf("alarms remain: %q", status.Alarms)
 	}
 	for _, n := range status.Nodes {

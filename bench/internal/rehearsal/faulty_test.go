@@ -25,7 +25,7 @@ func (p *production) startFaultyDevice() *faultyDevice {
 	return d
 }
 
-// run sends too few messages to fill the quarantine, which would raise an alarm.
+// run sends too few messages to fill the quarantine, which would drop some.
 func (d *faultyDevice) run(ctx context.Context) {
 	pause := max(time.Second, d.site.duration/4500)
 	for n := 0; retry.Wait(ctx, pause); n++ {

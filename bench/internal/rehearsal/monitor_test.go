@@ -64,7 +64,9 @@ func (r *rehearsal) monitor(ctx context.Context) {
 		status, err := r.api.Status(ctx)
 		r.journal.failed(ctx, "monitor", err)
 		for _, a := range status.AlarmDetails {
-			r.journal.add(incident{time.Now(), string(a.Code), a.Text})
+			if unexpected(a) {
+				r.journal.add(incident{time.Now(), string(a.Code), a.Text})
+			}
 		}
 		for i, n := range r.Nodes() {
 			if metrics, err := r.metrics(ctx, n); !r.journal.failed(ctx, "monitor", err) {

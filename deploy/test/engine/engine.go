@@ -11,12 +11,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
 // Shell is where commands run, and what they find in the environment beside the test's.
@@ -122,7 +124,7 @@ func Healthy(t *testing.T, c *client.Client) {
 		if err != nil {
 			return err
 		}
-		if len(st.Nodes) != 3 || !st.ZoneSafe || len(st.Alarms) > 0 {
+		if len(st.Nodes) != 3 || !st.ZoneSafe || HasAlarms(st.AlarmDetails) {
 			return fmt.Errorf("%d nodes, zone safe: %v, alarms: %q", len(st.Nodes), st.ZoneSafe, st.Alarms)
 		}
 		return c.Ready(t.Context())
@@ -175,4 +177,9 @@ func (f *Fleet) Stop(t *testing.T, c *client.Client) int64 {
 	})
 	t.Logf("%d messages acknowledged and in the ledger, %d of them sent again", st.Acknowledged, st.Resent)
 	return st.Acknowledged
+}
+
+// HasAlarms ignores the alarm about a filling disk, because the disk is that of the machine that runs the test.
+func HasAlarms(alarms []alarm.Alarm) bool {
+	return slices.ContainsFunc(alarms, func(a alarm.Alarm) bool { return a.Code != alarm.DiskFilling })
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/deploy/test/engine"
 )
 
 const (
@@ -207,7 +208,7 @@ func (r *release) whole(t *testing.T, nodes int) v1.Status {
 				return fmt.Errorf("%s is %s, and has replicas: %v", n.ID, n.State, holders[string(n.ID)])
 			}
 		}
-		if len(st.Nodes) != nodes || len(st.Moves) > 0 || len(st.Alarms) > 0 {
+		if len(st.Nodes) != nodes || len(st.Moves) > 0 || engine.HasAlarms(st.AlarmDetails) {
 			return fmt.Errorf("%d nodes, want %d; %d moves; alarms %q", len(st.Nodes), nodes, len(st.Moves), st.Alarms)
 		}
 		return nil

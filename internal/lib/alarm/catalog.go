@@ -130,8 +130,8 @@ var catalog = []kind{
 		remedy:  "Restore the shard or store that the alarm names.",
 	},
 	{
-		code: DiskFilling, severity: Warning, subject: "node/NODE", page: "runbooks/disk-filling.md",
-		meaning: "A disk is nearly out of space or inodes.",
+		code: DiskFilling, severity: Critical, subject: "node/NODE", page: "runbooks/disk-filling.md",
+		meaning: "A disk is 85% full, or nearly out of space or inodes.",
 		remedy:  "Free or add space on that disk.",
 	},
 	{
@@ -204,8 +204,8 @@ var catalog = []kind{
 	},
 	{
 		code: BackupOverdue, severity: Critical, page: "runbooks/critical-alarm.md#resume-backups",
-		meaning: "Backups have stopped or are incomplete.",
-		remedy:  "Check the service that runs `sluice backup create`. If it was stopped on purpose, make a last backup with `--max-age 0s`.",
+		meaning: "Backups have stopped or are incomplete, or a cluster with network listeners has had none for a day.",
+		remedy:  "Start or check the service that runs `sluice backup create`. To do without backups, make a last one with `--max-age 0s`.",
 	},
 	{
 		code: RestorePending, severity: Warning, page: "guides/backup.md",
@@ -260,8 +260,12 @@ var catalog = []kind{
 		meaning: "The quarantine of some shards is nearly full.",
 	},
 	{
-		code: QuarantineWaiting, severity: Warning, page: "guides/cli.md#quarantine",
+		code: QuarantineWaiting, severity: Critical, page: "guides/cli.md#quarantine",
 		meaning: "Acknowledged telemetry waits in quarantine for a permission or a mapping, and expires after 7 days.",
+	},
+	{
+		code: QuarantineInvalid, severity: Critical, page: "guides/cli.md#quarantine",
+		meaning: "Invalid telemetry is in quarantine, and expires after 7 days.",
 	},
 	{
 		code: SubscriberSlow, severity: Warning, subject: "shard/ID", page: "reference/mqtt.md",

@@ -60,6 +60,7 @@ const (
 	RetentionHeld              Code = "retention_held"
 	QuarantineFull             Code = "quarantine_full"
 	QuarantineWaiting          Code = "quarantine_waiting"
+	QuarantineInvalid          Code = "quarantine_invalid"
 	SubscriberMessagesLost     Code = "subscriber_messages_lost"
 	SubscriberSlow             Code = "subscriber_slow"
 	ConsumerLagging            Code = "consumer_lagging"

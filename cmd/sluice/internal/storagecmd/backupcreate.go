@@ -134,6 +134,9 @@ func (c *backupCreateCmd) once(ctx context.Context, repo *backup.Repository) err
 	if err := c.report(ctx); err != nil {
 		return err
 	}
+	if err := c.reportSingle(ctx, made.Manifest); err != nil {
+		fmt.Fprintf(output.Stderr, "note: the backup is complete, but the cluster may still raise backup_overdue: %v\n", err)
+	}
 	if c.Keep > 0 {
 		p.Step("pruning")
 		_, err = repo.Prune(ctx, c.Keep, false)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (
@@ -39,4 +41,12 @@ func (c *backupCreateCmd) report(ctx context.Context) error {
 		return fmt.Errorf("the backup is complete, but reporting it to the cluster failed: %w", err)
 	}
 	return nil
+}
+
+// reportSingle tells the cluster of a complete backup for which no age is declared.
+func (c *backupCreateCmd) reportSingle(ctx context.Context, m *backup.Manifest) error {
+	if c.MaxAge != "" || m.Cluster.Feature < feature.Version14 {
+		return nil
+	}
+	return withCluster(c.APIFlags, func(cl *client.Client) error { return cl.ReportBackup(ctx, -1) })
 }
