@@ -18,6 +18,9 @@ func (c *conn) awaitsMapping(p *publish) bool {
 // ownsTopic reports whether a topic names the client, or a policy lets the client store readings from it. This tells the
 // report of a device from the message of an application to a device that is offline.
 func (c *conn) ownsTopic(topic string) bool {
+	if strings.HasSuffix(topic, "/commands") {
+		return false
+	}
 	if name := c.identity.Name; name != "" && strings.Contains(topic, name) {
 		return true
 	}
