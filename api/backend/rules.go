@@ -55,7 +55,7 @@ func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error
 		}
 		out := &rules.Action{Command: a.Command, Payload: a.Payload, Timeout: parse(field+": timeout", a.Timeout), Desired: a.Desired, Shadow: a.Shadow}
 		if a.Command != "" && a.Timeout == "" {
-			out.Timeout = api.CommandTimeoutDefault
+			out.Timeout = api.CommandTimeoutFor(a.Payload)
 		}
 		if len(a.Desired) > 0 {
 			out.ShadowBytesMax = b.ShadowBytesMax

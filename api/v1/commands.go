@@ -29,7 +29,7 @@ type CommandRequest struct {
 	ID   string `json:"id,omitempty" doc:"1 to 64 characters from A-Z a-z 0-9 _ -; requests with the same id create one command per device. Generated if omitted"`
 	Name string `json:"name,omitempty" doc:"command type, shown in lists and events; same characters as id" example:"reboot"`
 	CommandContent
-	Timeout    string `json:"timeout,omitempty" doc:"time until the command expires, such as 30s or 12h; at most 30d; default: 1h"`
+	Timeout    string `json:"timeout,omitempty" doc:"time until the command expires, such as 30s or 12h; at most 30d; default: 1h, or 5m for a write to a machine"`
 	AtMostOnce bool   `json:"at_most_once,omitempty" doc:"do not resend if the connection closes before the device acknowledges the command"`
 }
 

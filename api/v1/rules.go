@@ -9,7 +9,7 @@ import (
 type RuleAction struct {
 	Command string          `json:"command,omitempty" example:"start-compressor" doc:"name of the command to send"`
 	Payload json.RawMessage `json:"payload,omitempty" doc:"JSON content of the command; default: an object with its name"`
-	Timeout string          `json:"timeout,omitempty" doc:"time until the command expires; default: 1h"`
+	Timeout string          `json:"timeout,omitempty" doc:"time until the command expires; default: 1h, or 5m for a write to a machine"`
 	Desired json.RawMessage `json:"desired,omitempty" doc:"JSON object to merge into the desired state of the shadow"`
 	Shadow  string          `json:"shadow,omitempty" doc:"name of the shadow; default: the classic shadow"`
 }

@@ -44,12 +44,12 @@ type commandSendCmd struct {
 	Group  []string `placeholder:"NAME" help:"Send to the devices of these groups; may be repeated."`
 	Where  string   `placeholder:"EXPRESSION" help:"Send to the devices matching this filter, as in device list."`
 
-	File        string        `placeholder:"FILE" help:"Read the payload from a file; - for standard input."`
-	ContentType string        `placeholder:"TYPE" help:"Content type of the payload; default: application/json for JSON, otherwise text/plain or application/octet-stream."`
-	Name        string        `help:"Command name, shown in lists and events. Without a payload, the device receives {\"name\":NAME}."`
-	ID          string        `name:"id" help:"Idempotency key: repeating an id does not create a second command; default: generated."`
-	Timeout     time.Duration `default:"1h" help:"Time until the command expires (${default}; at most 30d). It stays queued for an offline device until then."`
-	AtMostOnce  bool          `help:"Do not redeliver the command if the connection drops before the device acknowledges it."`
+	File        string         `placeholder:"FILE" help:"Read the payload from a file; - for standard input."`
+	ContentType string         `placeholder:"TYPE" help:"Content type of the payload; default: application/json for JSON, otherwise text/plain or application/octet-stream."`
+	Name        string         `help:"Command name, shown in lists and events. Without a payload, the device receives {\"name\":NAME}."`
+	ID          string         `name:"id" help:"Idempotency key: repeating an id does not create a second command; default: generated."`
+	Timeout     *time.Duration `placeholder:"DURATION" help:"Time until the command expires, at most 30d; default: 1h, or 5m for a write to a machine. It stays queued for an offline device until then."`
+	AtMostOnce  bool           `help:"Do not redeliver the command if the connection drops before the device acknowledges it."`
 	commandWait
 }
 
@@ -66,7 +66,10 @@ func (c *commandSendCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := v1.CommandRequest{ID: c.ID, Name: c.Name, CommandContent: content, Timeout: c.Timeout.String(), AtMostOnce: c.AtMostOnce}
+	r := v1.CommandRequest{ID: c.ID, Name: c.Name, CommandContent: content, AtMostOnce: c.AtMostOnce}
+	if c.Timeout != nil {
+		r.Timeout = c.Timeout.String()
+	}
 	if r.ID == "" {
 		r.ID = v1.NewCommandID()
 	}

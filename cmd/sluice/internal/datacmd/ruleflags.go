@@ -21,7 +21,7 @@ func warn(warnings ...string) {
 type actionFlags struct {
 	Command string `placeholder:"NAME" help:"Send this command to the device."`
 	Payload string `placeholder:"JSON" help:"Content of the command."`
-	Timeout string `placeholder:"DURATION" help:"Time until the command expires; default: 1h."`
+	Timeout string `placeholder:"DURATION" help:"Time until the command expires; default: 1h, or 5m for a write to a machine."`
 	Desired string `placeholder:"JSON" help:"Merge this object into the desired state of the device's shadow."`
 	Shadow  string `placeholder:"NAME" help:"Use a named shadow instead of the classic one."`
 }

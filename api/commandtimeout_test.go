@@ -1,0 +1,21 @@
+package api_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sluice-iot/sluice/api"
+)
+
+func TestWriteToAMachineExpiresWithinMinutes(t *testing.T) {
+	for payload, want := range map[string]time.Duration{
+		`{"sensor":"setpoint","value":62.5}`: 5 * time.Minute,
+		`{"Value":false,"Sensor":"enabled"}`: 5 * time.Minute,
+		`{"sensor":"setpoint"}`:              time.Hour,
+		`reboot`:                             time.Hour,
+	} {
+		if got := api.CommandTimeoutFor([]byte(payload)); got != want {
+			t.Errorf("%s: got %v, want %v", payload, got, want)
+		}
+	}
+}
