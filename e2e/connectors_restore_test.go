@@ -27,6 +27,7 @@ func TestSourcesRefillARestoredCluster(t *testing.T) {
 
 	r.cluster = standby(t, single)
 	backups.run(t, r.node(), "restore", "--replicas", "1", "--backup", earlier.ID, "--secret-file", secret)
+	wants(t, "the hold", asAdmin(t, r.node(), "cluster resume --confirm"), "\nsource ", "\nsink ", "resumed")
 	r.send(20)
 	r.awaitDelivery()
 	r.checkRows()

@@ -316,6 +316,11 @@ func testNotificationsSurviveResizeAndRestore(t *testing.T) {
 	n.hook.down.Store(false)
 	n.via = standby(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Environ = 1, 1, []string{"SLUICE_WAL_SEGMENT_MIB=4"} }).Nodes()[0]
 	n.run("backup restore --unencrypted --nodes n0", repo, "--secret-file", fileWith(t, oldSecret))
+	time.Sleep(time.Minute) // simulated
+	if n.hook.has(waiting) {
+		t.Error("the restored cluster notifies before it is resumed")
+	}
+	wants(t, "the hold", asAdmin(t, n.via, "cluster resume --confirm"), "\nreceiver ", "resumed")
 	testenv.Eventually(t, "the restored cluster delivers", func() bool { return n.hook.has(waiting) })
 	for a, err := range clientOf(t, n.via).Alerts(t.Context(), client.AlertQuery{}) {
 		if err != nil || (a.Acknowledged != nil) != (a.ID == acknowledged) {

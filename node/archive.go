@@ -28,7 +28,7 @@ func (n *node) openArchive() (run func(context.Context), err error) {
 	prefix := c.Folder()
 	under := func() string {
 		id := n.identity.ClusterID()
-		if id == "" || !n.meta.State().Initialized() || n.isolated() {
+		if id == "" || !n.meta.State().Initialized() || n.staysInside() {
 			return "" // the archiver waits
 		}
 		return prefix + id + "/"

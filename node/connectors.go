@@ -15,6 +15,7 @@ func (n *node) connectorService() *connector.Service {
 	return &connector.Service{
 		Settings: n.settings, Feed: n.feed, Nodes: n.nodes,
 		Peers: n.reachablePeers, Isolated: n.isolated,
+		Paused: func() bool { return n.hold().PausesOutside() },
 	}
 }
 
@@ -30,19 +31,17 @@ func (n *node) connectorCluster() connector.Cluster {
 
 // runConnectors runs each connector while this node leads the shard that its name hashes to.
 func (n *node) runConnectors(ctx context.Context) (func() error, error) {
-	if n.isolated() {
-		return nil, nil
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() {
+	run := func(ctx context.Context) {
 		n.connectors.Run(ctx, connector.Deps{
 			Node: n.identity.Node(), Publish: n.publishFromSource, Mapper: n.mapper, Feed: n.feed,
 			Documents: n.settings, Cluster: n.connectorCluster,
 			Unread: func(p *telemetry.Publish) { n.trace.Unread("", p) },
 			Owns:   func(key string) bool { return n.host.Leads(telemetry.ShardOf(key, n.meta.State().Shards)) },
 		})
-	})
+	}
+	running.Go(func() { n.actOutside(ctx, run) })
 	return func() error {
 		cancel()
 		running.Wait()

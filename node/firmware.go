@@ -63,7 +63,7 @@ func (n *node) openFirmware() (err error) {
 	folder, peers := in.Folder(), blob.Cluster{RPC: n.nodes, List: n.firmwareNodes}
 	u.files, err = blob.New(n.logger, blob.Config{
 		Dir: n.sys.dir(n.cfg.Node.Data, "firmware"), Room: n.firmwareRoom, Prefix: func() string { return folder + n.identity.ClusterID() + "/firmware/" },
-		OnNodes: n.isolated,
+		OnNodes: n.staysInside,
 	}, disk, peers, objects)
 	if err != nil {
 		return err

@@ -13,10 +13,12 @@ import (
 	"github.com/sluice-iot/sluice/api/backend"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/services/connector"
 	"github.com/sluice-iot/sluice/pubsub"
 )
 
@@ -34,7 +36,36 @@ func (n *node) hold() hold.Record {
 
 func (n *node) withheldBefore() int64 { return n.hold().Before() }
 
-func (n *node) holds() backend.Holds { return backend.Holds{Backend: n.backend, Jobs: n.jobs} }
+func (n *node) holds() backend.Holds {
+	return backend.Holds{Backend: n.backend, Jobs: n.jobs, Outside: n.outsideSystems}
+}
+
+// outsideSystems implements backend.Holds.Outside.
+func (n *node) outsideSystems() (items []v1.HeldItem) {
+	documents := n.meta.State().Settings
+	for kind, setting := range map[string]string{
+		hold.KindSource:   connector.SettingsKind(v1.ConnectorSource),
+		hold.KindSink:     connector.SettingsKind(v1.ConnectorSink),
+		hold.KindReceiver: alertlog.ReceiversSettings,
+	} {
+		for name := range documents[setting].Texts {
+			items = append(items, v1.HeldItem{Kind: kind, Name: name})
+		}
+	}
+	if n.alerts.Webhook() != nil {
+		items = append(items, v1.HeldItem{Kind: hold.KindReceiver, Name: "alerts.webhook"})
+	}
+	for name, endpoint := range map[string]string{
+		"archive":  n.cfg.ArchiveBucket().Endpoint,
+		"tier":     n.cfg.tierBucket().Endpoint,
+		"firmware": n.cfg.firmwareBucket().Endpoint,
+	} {
+		if endpoint != "" {
+			items = append(items, v1.HeldItem{Kind: hold.KindBucket, Name: name})
+		}
+	}
+	return items
+}
 
 // rolledBack begins a hold, unless one covers a rollback that was detected at a time.
 func (n *node) rolledBack(ctx context.Context, detected time.Time) error {
@@ -46,10 +77,11 @@ var errCovered = errors.New("a hold covers this event")
 // beginHold begins a hold, unless one covers the event. The times are those of hold.Record.Covers.
 func (n *node) beginHold(ctx context.Context, cause hold.Cause, started, detected time.Time) error {
 	err := n.settings.Change(ctx, hold.Name, hold.Name, func(text string) (string, error) {
-		if hold.Parse(text).Covers(started, detected) {
+		old := hold.Parse(text)
+		if old.Covers(started, detected) {
 			return "", errCovered
 		}
-		return hold.Record{Since: n.sys.clock.Micros(time.Now()), Cause: cause}.Text(), nil
+		return hold.Record{Since: n.sys.clock.Micros(time.Now()), Cause: cause, Outside: old.PausesOutside()}.Text(), nil
 	})
 	if err != nil && !errors.Is(err, errCovered) {
 		return fmt.Errorf("begin a hold: %w", err)

@@ -14,8 +14,28 @@ import (
 )
 
 // isolated reports whether the cluster is a copy for a rehearsal. The answer is final once the node has joined. Whatever
-// acts on devices or other systems must check it.
+// acts on devices must check it, and whatever acts on other systems must check staysInside.
 func (n *node) isolated() bool { return n.cfg.Cluster.Isolated || host.Isolated(n.meta.State()) }
+
+// staysInside reports whether the cluster must not act on other systems: it is isolated, or restored and not yet resumed.
+func (n *node) staysInside() bool { return n.isolated() || host.Paused(n.meta.State()) }
+
+// actOutside calls run once the cluster may act on other systems, unless ctx ends first. Only a restore onto empty nodes
+// withdraws that permission, so run never has to stop for it.
+func (n *node) actOutside(ctx context.Context, run func(context.Context)) {
+	for {
+		changed := n.meta.Watch()
+		if !n.staysInside() {
+			run(ctx)
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
 
 // checkIsolation returns an error in an isolated copy.
 func (n *node) checkIsolation() error {

@@ -575,8 +575,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	following.Go(func() { n.notifier.Reseal(ctx) })
 	following.Go(func() { n.settings.KeepSealed(ctx) })
 	following.Go(func() { n.vault.Run(ctx, n.logger, n.login.Registry) })
+	following.Go(func() { n.actOutside(ctx, n.notifier.Run) })
 	if !n.isolated() {
-		following.Go(func() { n.notifier.Run(ctx) })
 		following.Go(func() { n.updates.rollouts.Run(ctx) })
 	}
 	following.Go(func() { n.tokens.Run(ctx, n.settings.Change) })

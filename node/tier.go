@@ -134,13 +134,9 @@ func (n *node) maintainTier(ctx context.Context) {
 	if t := n.stores.tier; t.objects != nil {
 		defer t.objects.Close()
 		tasks.Go(func() { t.cache.Run(ctx) })
-		if !n.isolated() {
-			tasks.Go(func() { n.tierRules.Run(ctx, n.tierRetentionDeps()) })
-		}
+		tasks.Go(func() { n.actOutside(ctx, func(ctx context.Context) { n.tierRules.Run(ctx, n.tierRetentionDeps()) }) })
 	}
-	if !n.isolated() {
-		n.tier.Run(ctx)
-	}
+	n.actOutside(ctx, n.tier.Run)
 	tasks.Wait()
 }
 

@@ -20,12 +20,17 @@ const (
 )
 
 // heldKinds is the order of the list.
-var heldKinds = []string{heldJob, hold.KindRule, hold.KindMessage, hold.KindRetained, hold.KindShadow}
+var heldKinds = []string{
+	heldJob, hold.KindRule, hold.KindMessage, hold.KindRetained, hold.KindShadow,
+	hold.KindSource, hold.KindSink, hold.KindReceiver, hold.KindBucket,
+}
 
 // Holds implements api.Holds.
 type Holds struct {
 	Backend *Backend
 	Jobs    *jobs.Service
+	// Outside lists the other systems that the cluster is set up to act on.
+	Outside func() []v1.HeldItem
 }
 
 // Hold implements api.Holds.
@@ -43,6 +48,12 @@ func (h Holds) Hold(ctx context.Context) (v1.Hold, error) {
 	}
 	if err := h.addShards(ctx, &out); err != nil {
 		return out, err
+	}
+	if record.PausesOutside() {
+		for _, item := range h.Outside() {
+			out.Items = append(out.Items, item)
+			out.Totals[item.Kind]++
+		}
 	}
 	slices.SortFunc(out.Items, func(a, b v1.HeldItem) int {
 		byKind := slices.Index(heldKinds, a.Kind) - slices.Index(heldKinds, b.Kind)
@@ -123,13 +134,16 @@ func (h Holds) Resume(ctx context.Context, req *v1.ResumeRequest) error {
 
 // DescribeHold returns the alarm for an active hold.
 func DescribeHold(h *v1.Hold) string {
-	nouns := []string{"jobs", "rules with actions", "queued messages", "retained messages", "shadows with a desired state"}
+	nouns := []string{
+		"jobs", "rules with actions", "queued messages", "retained messages", "shadows with a desired state",
+		"sources", "sinks", "receivers", "buckets",
+	}
 	var counts []string
 	for i, kind := range heldKinds {
 		if h.Totals[kind] > 0 {
 			counts = append(counts, fmt.Sprintf("%s: %d", nouns[i], h.Totals[kind]))
 		}
 	}
-	return fmt.Sprintf("the %s may have undone %s. Older state does not act on devices (%s): review it with `sluice cluster resume`",
+	return fmt.Sprintf("the %s may have undone %s. Older state does not act on devices or other systems (%s): review it with `sluice cluster resume`",
 		h.Cause, hold.Undone, strings.Join(counts, ", "))
 }

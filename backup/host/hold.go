@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/hold"
 )
 
@@ -12,6 +13,14 @@ func (s *Service) now() int64 {
 		return time.Now().UnixMicro()
 	}
 	return s.Now()
+}
+
+// Paused reports whether a restored cluster leaves other systems alone until it is resumed.
+func Paused(st *meta.State) bool {
+	if Pending(st) {
+		return recordOf(st).Hold != 0
+	}
+	return hold.Parse(st.Settings[hold.Name].Texts[hold.Name]).PausesOutside()
 }
 
 // holdFor returns record.Hold. A restore that continues keeps it, because some shards may have it already.
@@ -37,8 +46,9 @@ func (s *Service) addHold(settings transfer.Settings, r *record) []string {
 	// Shadows know the time of a value only to the second, so none may be written in the second of the hold.
 	next := time.UnixMicro(r.Hold).Truncate(time.Second).Add(time.Second)
 	time.Sleep(min(next.Sub(time.UnixMicro(s.now())), time.Second))
-	settings[hold.Name] = map[string]string{hold.Name: hold.Record{Since: r.Hold, Cause: hold.Restore}.Text()}
-	return []string{"jobs, rollouts, actions of rules, desired states and messages from the backup do not act on devices: " +
+	settings[hold.Name] = map[string]string{hold.Name: hold.Record{Since: r.Hold, Cause: hold.Restore, Outside: true}.Text()}
+	return []string{"jobs, rollouts, actions of rules, desired states and messages from the backup do not act on devices, " +
+		"and sources, sinks, receivers and uploads to buckets wait: " +
 		"review them with `sluice cluster resume`"}
 }
 

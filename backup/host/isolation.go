@@ -37,5 +37,8 @@ func (s *Service) checkDatabase(ctx context.Context, isolated bool) error {
 	return nil
 }
 
-// firmwareInBucket is false for an isolated copy, which keeps firmware and models on its nodes.
-func (s *Service) firmwareInBucket() bool { return s.FirmwareInBucket && !Isolated(s.Meta.State()) }
+// firmwareInBucket is false for an isolated or paused cluster, which keeps firmware and models on its nodes.
+func (s *Service) firmwareInBucket() bool {
+	st := s.Meta.State()
+	return s.FirmwareInBucket && !Isolated(st) && !Paused(st)
+}

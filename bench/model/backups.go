@@ -163,7 +163,10 @@ func (r *run) restoreNow(ctx context.Context, age int) error {
 	if err := r.waitStable(ctx); err != nil {
 		return err
 	}
-	return r.callAttended(ctx, r.checkRestoredHold)
+	if err := r.callAttended(ctx, r.checkRestoredHold); err != nil {
+		return err
+	}
+	return r.callAttended(ctx, resumeOutside)
 }
 
 // startEmpty starts the original nodes without data, and waits until each knows all.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/hold"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
@@ -68,6 +69,15 @@ func (r *run) resumeHold(ctx context.Context, cl *client.Client, st *v1.Status) 
 	}
 	held, err := cl.Hold(ctx)
 	if err == nil {
+		_, err = cl.Resume(ctx, v1.ResumeRequest{Since: held.Since})
+	}
+	return err
+}
+
+// resumeOutside ends a hold that pauses connectors or a bucket, which later steps wait for.
+func resumeOutside(ctx context.Context, cl *client.Client) error {
+	held, err := cl.Hold(ctx)
+	if err == nil && held.Totals[hold.KindSource]+held.Totals[hold.KindSink]+held.Totals[hold.KindBucket] > 0 {
 		_, err = cl.Resume(ctx, v1.ResumeRequest{Since: held.Since})
 	}
 	return err

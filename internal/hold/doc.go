@@ -13,6 +13,8 @@
 //
 // Whatever is created or written afterwards works at once, and so do applications that subscribe to a whole fleet.
 //
+// The hold of a restore also pauses sources, sinks, notifications and changes to buckets; see [Record.PausesOutside].
+//
 // # Invariants
 //
 //   - A State is a function of the log, and has no part in a snapshot before the first hold.

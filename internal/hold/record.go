@@ -31,7 +31,20 @@ type Record struct {
 	Cause   Cause `json:"cause"`
 	Resumed bool  `json:"resumed,omitempty"`
 	Discard bool  `json:"discard,omitempty"` // queued messages and actions are dropped instead of delivered
+	// Outside also pauses connectors, notifications and changes to buckets. A restore sets it, because the original may still run.
+	Outside bool `json:"outside,omitempty"`
 }
+
+// PausesOutside reports whether the cluster must leave other systems alone.
+func (r Record) PausesOutside() bool { return r.Outside && !r.Resumed }
+
+// The kinds of other systems that a hold pauses.
+const (
+	KindSource   = "source"
+	KindSink     = "sink"
+	KindReceiver = "receiver"
+	KindBucket   = "bucket"
+)
 
 // Kind describes the document.
 func Kind() settings.Kind {

@@ -213,7 +213,8 @@ var catalog = []kind{
 	},
 	{
 		code: DevicesOnHold, severity: Critical, page: "guides/backup.md#resume-after-a-restore",
-		meaning: "After a restore, recovery or rollback, earlier jobs, actions of rules, desired states and messages are withheld from devices.",
+		meaning: "After a restore, recovery or rollback, earlier jobs, actions of rules, desired states and messages are withheld from devices." +
+			" A restore also pauses sources, sinks, receivers and uploads to buckets.",
 	},
 	{
 		code: RestoreIsolated, severity: Warning, page: "guides/backup.md#rehearse-a-restore",

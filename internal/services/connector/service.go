@@ -32,6 +32,8 @@ func (m *Manager) Serve(nodes *noderpc.Nodes) {
 type Service struct {
 	// Isolated reports whether the cluster is an isolated copy, which runs no connectors. It may be nil.
 	Isolated func() bool
+	// Paused reports whether the cluster is restored and not yet resumed. It may be nil.
+	Paused func() bool
 
 	Settings Documents
 	Feed     Feed
@@ -63,6 +65,8 @@ func (s *Service) List(ctx context.Context, direction v1.ConnectorDirection) ([]
 		c := d.describe()
 		if s.Isolated != nil && s.Isolated() {
 			c.Notice = "an isolated copy runs no connectors"
+		} else if s.Paused != nil && s.Paused() {
+			c.Notice = "the restored cluster runs no connectors until `sluice cluster resume --confirm`"
 		}
 		for _, r := range reports {
 			if r.Direction == direction && r.Name == name && r.Updated == d.Updated {

@@ -18,7 +18,7 @@ const heldShown = 20
 
 type clusterResumeCmd struct {
 	connect.APIFlags
-	Confirm bool `help:"Let the listed state act on devices. Otherwise only list it."`
+	Confirm bool `help:"Let the listed state act on devices and other systems. Otherwise only list it."`
 	Discard bool `help:"With --confirm: drop the queued messages and the waiting actions of rules instead of delivering them."`
 	JSON    bool `name:"json" help:"Print JSON, with up to 1,000 items of each kind."`
 }
@@ -53,13 +53,14 @@ func printHold(list *v1.Hold) error {
 		fmt.Fprintln(output.Stdout, "nothing is withheld from devices")
 		return nil
 	}
-	fmt.Fprintf(output.Stdout, "withheld from devices since the %s at %s:\n", list.Cause, list.Since)
+	fmt.Fprintf(output.Stdout, "withheld since the %s at %s:\n", list.Cause, list.Since)
 	t := output.NewTable(output.Stdout, "KIND", "NAME", "DEVICE", ">WAITING")
 	shown := map[string]int{}
 	omitted := false
 	for _, item := range list.Items {
 		shown[item.Kind]++
-		if shown[item.Kind] > heldShown && item.Kind != "job" && item.Kind != hold.KindRule {
+		numerous := item.Kind == hold.KindMessage || item.Kind == hold.KindRetained || item.Kind == hold.KindShadow
+		if numerous && shown[item.Kind] > heldShown {
 			omitted = true
 			continue
 		}
