@@ -26,20 +26,23 @@ var withdrawals = []string{
 	"revoke", "delete", "remove", "cancel", "close", "retire", "suspend", "pause", "rollback", "logins", "log-out", "disable",
 }
 
-// undone returns the notes about changes that the restore of a backup loses. A later backup has them in its audit log.
-func (r *Repository) undone(ctx context.Context, m *Manifest) []string {
+// undone returns the notes about changes that the restore of a backup loses, and the changes that it repeats.
+// A later backup has both in its audit log.
+func (x *restore) undone(ctx context.Context) ([]string, []repetition) {
+	r, m := x.repo, x.m
 	notes := []string{fmt.Sprintf("changes after %s are undone, so repeat them: %s", m.Time.UTC().Format(time.RFC3339), hold.Undone)}
 	ids, err := r.List(ctx)
 	if err == nil && (len(ids) == 0 || ids[len(ids)-1] == m.ID) {
-		return notes
+		return notes, nil
 	}
 	var acts []audit.Record
 	if err == nil {
 		acts, err = r.withdrawalsAfter(ctx, ids[len(ids)-1], m.Time)
 	}
 	if err != nil {
-		return append(notes, fmt.Sprintf("the latest backup could not be searched for such changes: %v", err))
+		return append(notes, fmt.Sprintf("the latest backup could not be searched for such changes: %v", err)), nil
 	}
+	repeated, acts := x.sortOut(acts)
 	counts := map[string]int{}
 	for i := range acts {
 		if i < laterShown {
@@ -51,7 +54,7 @@ func (r *Repository) undone(ctx context.Context, m *Manifest) []string {
 	for _, action := range slices.Sorted(maps.Keys(counts)) {
 		notes = append(notes, fmt.Sprintf("also undone: %s, %d more times; restore the latest backup with --isolated to read its audit log", action, counts[action]))
 	}
-	return notes
+	return notes, repeated
 }
 
 func describeAct(act *audit.Record) string {

@@ -50,6 +50,8 @@ type RestoreOptions struct {
 	KeepCommands bool
 	// Isolated makes a copy that can run beside the original, but never replace it.
 	Isolated bool
+	// Withdrawer repeats the revocations and deletions that a later backup has recorded; nil only lists them.
+	Withdrawer Withdrawer
 	// Progress is told what is being done, and how many shards have it, from any goroutine; it may be nil.
 	Progress func(step string, done, all int)
 }
@@ -106,6 +108,7 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	}
 	x := &restore{RestoreOptions: opt, repo: r, m: m, target: target, stored: plan.Stored, misplaced: make([]string, len(m.Shards))}
 	out = Restored{Cluster: plan.Cluster, Nodes: plan.Nodes, Before: plan.Done}
+	var repeated []repetition
 	if !plan.Done {
 		if err := x.skipRowless(ctx); err != nil {
 			return out, err
@@ -114,10 +117,11 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 			return out, err
 		}
 		if !opt.Isolated {
-			out.Undone = r.undone(ctx, m)
+			out.Undone, repeated = x.undone(ctx)
 		}
 		if opt.DryRun {
 			out.Notes = append(out.Notes, plan.Unusable...)
+			out.Notes = append(out.Notes, describeRepetitions("would be repeated", repeated)...)
 			return out, nil
 		}
 		if out.Cluster, err = x.fill(ctx, q, c.Firmware); err != nil {
@@ -129,21 +133,35 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 		out.Compared = int(x.compared.Load())
 		out.Notes = append(out.Notes, slices.DeleteFunc(x.misplaced, func(note string) bool { return note == "" })...)
 	}
+	if opt.DryRun {
+		return out, nil
+	}
+	notes, err := x.finish(ctx, &transfer.Finish{Backup: q.Backup, Settings: c.Settings, Secret: opt.Secret})
+	if out.Notes = append(out.Notes, notes...); err != nil {
+		return out, err
+	}
+	if err := repeat(ctx, repeated); err != nil {
+		return out, err
+	}
+	out.Notes = append(out.Notes, describeRepetitions("repeated", repeated)...)
+	return out, nil
+}
+
+// finish starts the cluster, and returns when it is ready.
+func (x *restore) finish(ctx context.Context, q *transfer.Finish) (notes []string, _ error) {
 	finished := false
-	for step := "starting"; !opt.DryRun; {
-		opt.Progress(step, 0, 0)
-		started, err := target.FinishRestore(ctx, &transfer.Finish{Backup: q.Backup, Settings: c.Settings, Secret: opt.Secret})
+	for step := "starting"; ; {
+		x.Progress(step, 0, 0)
+		started, err := x.target.FinishRestore(ctx, q)
 		if refused, ok := errors.AsType[*client.Error](err); ok && finished && refused.Status == http.StatusUnauthorized {
-			out.Notes = append(out.Notes, "the restored cluster requires tokens, like the original: check with `sluice status` that it is ready")
-			return out, nil
+			return append(notes, "the restored cluster requires tokens, like the original: check with `sluice status` that it is ready"), nil
 		}
 		finished = true
-		if out.Notes = append(out.Notes, started.Notes...); err != nil || started.Waits == "" {
-			return out, err
+		if notes = append(notes, started.Notes...); err != nil || started.Waits == "" {
+			return notes, err
 		}
 		step = "restored, but not ready yet: " + started.Waits
 	}
-	return out, nil
 }
 
 // sealedSettings returns the documents that may be encrypted with the cluster secret, apart from the authority.

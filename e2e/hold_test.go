@@ -100,7 +100,10 @@ func testRestoreWithholdsThePastFromDevices(t *testing.T) {
 	killAll(t, c)
 
 	n = standby(t, singleNode(2, "")).Nodes()[0]
-	wants(t, "the restore", r.run(t, n, "restore", "--backup", first), "revoke-token leaver", "wipe", "closing of the cluster", "sluice cluster resume")
+	wants(t, "the restore", r.run(t, n, "restore", "--backup", first), "repeated: ", "revoke-token leaver", "wipe", "closing of the cluster", "sluice cluster resume")
+	if tokens := asAdmin(t, n, "token list"); strings.Contains(tokens, "leaver") {
+		t.Errorf("the revoked token is back:\n%s", tokens)
+	}
 	checkPumpHeld(t, n)
 
 	// A planned failback continues.

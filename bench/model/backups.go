@@ -151,6 +151,7 @@ func (r *run) restoreNow(ctx context.Context, age int) error {
 		return err
 	}
 	args := []string{"backup", "restore", r.repository(), "--backup", b.id, "--replicas", strconv.Itoa(r.plan.Nodes)}
+	args = append(args, "--no-repeat") // the model returns to the state of the backup
 	_, err := r.sluice(ctx, args...)
 	if err != nil && strings.Contains(err.Error(), "--database-behind") {
 		_, err = r.sluice(ctx, append(args, "--database-behind")...) // the model still requires an alarm for any loss

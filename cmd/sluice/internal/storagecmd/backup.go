@@ -236,6 +236,7 @@ type backupRestoreCmd struct {
 	AllowMisplaced   bool               `help:"Continue even if a shard holds devices that belong to another shard; their state becomes inaccessible."`
 	Isolated         bool               `help:"Restore a copy for a rehearsal, which acts on no device, receiver, connector or storage of the original."`
 	KeepCommands     bool               `help:"Continue the commands, jobs, actions and messages of the backup. Safe only if the old cluster served no device after it."`
+	NoRepeat         bool               `help:"Only list the revocations and deletions that a later backup records, instead of repeating them. Use it to undo a deletion."`
 	DryRun           bool               `help:"Only check whether the backup can be restored onto these nodes."`
 	JSON             bool               `name:"json" help:"Print JSON."`
 }
@@ -267,6 +268,9 @@ func (c *backupRestoreCmd) Run(ctx context.Context) error {
 					_, read := repo.Traffic()
 					p.Set(int64(done), int64(all), fmt.Sprintf("%d of %d, %s", done, all, output.Size(read)))
 				}
+			}
+			if !c.NoRepeat {
+				opt.Withdrawer = cl
 			}
 			done, err := repo.Restore(ctx, m, cl, opt)
 			if errors.As(err, new(*backup.DamageError)) {
