@@ -98,6 +98,7 @@ func (w *worker) loadCheckpoint(ctx context.Context) {
 	cluster := w.deps.Cluster()
 	found := json.Unmarshal([]byte(text), &c) == nil && c.Input == w.def.input()
 	if !found {
+		w.readdressed = c.hasSessionOf(w.def)
 		c = checkpoint{Cluster: cluster.ID, Input: w.def.input()}
 	}
 	if c.Loss.Updated != w.def.Updated {
@@ -146,8 +147,9 @@ func (w *worker) keepCheckpoint(ctx context.Context) {
 	}
 }
 
-// saveCheckpoint must not be called concurrently.
 func (w *worker) saveCheckpoint(ctx context.Context, timeout time.Duration) error {
+	w.saving.Lock()
+	defer w.saving.Unlock()
 	w.mu.Lock()
 	c := w.checkpoint
 	w.mu.Unlock()

@@ -90,11 +90,11 @@ type mqttConn struct {
 	in *bufio.Reader
 }
 
-// dialMQTT connects to the first server that accepts the session.
-func dialMQTT(ctx context.Context, d *definition) (*mqttConn, *packets.Connack, error) {
+// dialMQTT connects to the first server that accepts the session. clean discards the session that the server has.
+func dialMQTT(ctx context.Context, d *definition, clean bool) (*mqttConn, *packets.Connack, error) {
 	var errs []error
 	for _, server := range d.Servers {
-		conn, connack, err := connectMQTT(ctx, d, server)
+		conn, connack, err := connectMQTT(ctx, d, server, clean)
 		if err == nil {
 			return conn, connack, nil
 		}
@@ -103,7 +103,7 @@ func dialMQTT(ctx context.Context, d *definition) (*mqttConn, *packets.Connack, 
 	return nil, nil, errors.Join(errs...)
 }
 
-func connectMQTT(ctx context.Context, d *definition, server string) (*mqttConn, *packets.Connack, error) {
+func connectMQTT(ctx context.Context, d *definition, server string, clean bool) (*mqttConn, *packets.Connack, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	cfg, err := d.tlsConfig()
@@ -120,7 +120,7 @@ func connectMQTT(ctx context.Context, d *definition, server string) (*mqttConn, 
 	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
 	conn := &mqttConn{Conn: socket, in: bufio.NewReaderSize(socket, mqttBufferBytes)}
-	connack, err := conn.logIn(d)
+	connack, err := conn.logIn(d, clean)
 	if !stop() {
 		err = fmt.Errorf("no answer to CONNECT: %w", ctx.Err())
 	}
@@ -131,9 +131,9 @@ func connectMQTT(ctx context.Context, d *definition, server string) (*mqttConn, 
 	return conn, connack, nil
 }
 
-func (c *mqttConn) logIn(d *definition) (*packets.Connack, error) {
+func (c *mqttConn) logIn(d *definition, clean bool) (*packets.Connack, error) {
 	err := c.send(&packets.Connect{
-		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: d.group(), KeepAlive: uint16(keepAlive / time.Second),
+		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: d.group(), CleanStart: clean, KeepAlive: uint16(keepAlive / time.Second),
 		UsernameFlag: d.User != "", Username: d.User, PasswordFlag: d.Password != "", Password: []byte(d.Password),
 		Properties: &packets.Properties{SessionExpiryInterval: new(uint32(sessionExpiry / time.Second)), ReceiveMaximum: new(uint16(mqttWindow))},
 	})

@@ -64,7 +64,10 @@ type mqttReader struct {
 
 func openMQTTReader(ctx context.Context, w *worker) (reader, error) {
 	before := w.resumption()
-	conn, connack, err := dialMQTT(ctx, w.def)
+	conn, connack, err := dialMQTT(ctx, w.def, false)
+	if err == nil && before.Session == nil {
+		conn, err = w.claimSession(ctx, conn, connack.SessionPresent)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -46,8 +46,11 @@ type worker struct {
 	lossLog rate.Sometimes // a stream can have a gap before every message
 	// sharesStream is set if another sink writes to the same NATS stream.
 	sharesStream bool
-	saved        string // the text of the last checkpoint that was saved
-	takeovers    takeoverWatch
+	// readdressed is set if the source had an MQTT session before the address of its broker was changed.
+	readdressed bool
+	saving      sync.Mutex // orders the checkpoints, and guards saved
+	saved       string     // the text of the last checkpoint that was saved
+	takeovers   takeoverWatch
 
 	mu           sync.Mutex
 	status       v1.ConnectorStatus
