@@ -1,5 +1,5 @@
 # docker compose up: three nodes in three zones with their database, metrics, logs and a trace store, on one machine.
-# Ports are published on loopback only. Run deploy/compose/close.sh first to require credentials; docs/getting-started/install.md has the rest.
+# Ports are published on loopback only. The cluster requires credentials; docs/getting-started/install.md has the rest.
 name: sluice
 
 x-service: &service
@@ -18,6 +18,7 @@ x-node: &node
   pull_policy: never # the service certificates builds or pulls it
   depends_on:
     certificates: {condition: service_completed_successfully}
+    passwords: {condition: service_completed_successfully}
     timescaledb: {condition: service_started} # until it answers, rows wait in the log
   tmpfs: ["/tmp:mode=1777"]
   stop_grace_period: 45s
@@ -28,12 +29,16 @@ x-mounts:
   - &certificates certificates:/run/certificates:ro
   - &passwords passwords:/run/passwords:ro
 
+x-token: &token # for the commands that run in a container
+  SLUICE_TOKEN_FILE: /run/passwords/admin-token
+
 x-database-image: &database-image docker.io/timescale/timescaledb:2.29.2-pg17
 
 services:
   n0:
     <<: *node
     environment:
+      <<: *token
       SLUICE_NODE_ID: n0
       SLUICE_NODE_ZONE: a
       SLUICE_CLUSTER_ADVERTISE: n0:7400
@@ -46,6 +51,7 @@ services:
   n1:
     <<: *node
     environment:
+      <<: *token
       SLUICE_NODE_ID: n1
       SLUICE_NODE_ZONE: b
       SLUICE_CLUSTER_ADVERTISE: n1:7400
@@ -58,6 +64,7 @@ services:
   n2:
     <<: *node
     environment:
+      <<: *token
       SLUICE_NODE_ID: n2
       SLUICE_NODE_ZONE: c
       SLUICE_CLUSTER_ADVERTISE: n2:7400
@@ -85,6 +92,8 @@ services:
     <<: *sluice
     pull_policy: never
     command: [cluster, init, "--api=http://n0:8080", --wait-for=3, --shards=24]
+    environment: *token
+    volumes: [*passwords]
     depends_on: [n0, n1, n2]
 
   timescaledb:

@@ -25,6 +25,9 @@ type WebSocket struct {
 	// connect, "*" is all of them. Empty: only pages that come from the same host.
 	// Clients that are no browsers send no origin and are not concerned.
 	Origins []string
+
+	// CheckHost, unless nil, can refuse a request for its host name. The client reads the error. It does not block.
+	CheckHost func(*http.Request) error
 }
 
 const (
@@ -59,6 +62,12 @@ func (w *WebSocket) answer(rw http.ResponseWriter, req *http.Request) (*websocke
 	if !w.serves(req.URL.Path) {
 		http.Error(rw, "MQTT is served at /mqtt, or at the path set in mqtt.websocket.path", http.StatusNotFound)
 		return nil, fmt.Errorf("upgrade request for unknown path %.100q", req.URL.Path)
+	}
+	if w.CheckHost != nil {
+		if err := w.CheckHost(req); err != nil {
+			http.Error(rw, err.Error(), http.StatusMisdirectedRequest)
+			return nil, err
+		}
 	}
 	protocol := subprotocol(websocket.Subprotocols(req))
 	if protocol == "" {

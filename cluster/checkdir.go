@@ -64,3 +64,12 @@ func isData(name string) bool {
 	}
 	return true
 }
+
+// StoredClusterID returns the cluster of a data directory, or "" if it has none or cannot be used by this node. It only reads.
+func StoredClusterID(dir string, node telemetry.NodeID, zone telemetry.Zone) string {
+	id := &Identity{dir: dir}
+	if _, err := os.Stat(filepath.Join(dir, identityFile)); err != nil || id.load(node, zone) != nil {
+		return ""
+	}
+	return id.ClusterID()
+}

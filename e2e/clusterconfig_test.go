@@ -31,6 +31,7 @@ func TestOneNodeCannotGrantAccess(t *testing.T) {
 			"SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_HTTP_AUTH_JWT_ISSUER=prod", "SLUICE_HTTP_AUTH_JWT_AUDIENCE=sluice",
 			"SLUICE_HTTP_AUTH_JWT_KEYS=" + fileWith(t, string(keys)), "SLUICE_HTTP_AUTH_JWT_ALGORITHMS=EdDSA", "SLUICE_HTTP_AUTH_JWT_ROLES=staff=viewer",
 			"SLUICE_MQTT_AUTH_JWT_ISSUER=prod", "SLUICE_MQTT_AUTH_JWT_KEYS=" + fileWith(t, string(keys)), "SLUICE_MQTT_AUTH_JWT_ALGORITHMS=EdDSA",
+			"SLUICE_MQTT_AUTH_JWT_AUDIENCE=sluice", "SLUICE_CLUSTER_INIT_CLOSED=false",
 		}
 	}).Nodes()
 	signedBy := func(issuer string) string {

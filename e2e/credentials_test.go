@@ -74,6 +74,7 @@ func secured(t testing.TB, ca *tlstest.Authority, environ ...string) (*devcluste
 	var dir string
 	c := testcluster.Start(t, func(o *devcluster.Options) {
 		dir = o.Dir
+		o.Environ = append(o.Environ, "SLUICE_CLUSTER_INIT_CLOSED=false") // the tests turn device logins on
 		o.Environ = append(append(o.Environ, environ...), "SLUICE_MQTT_TLS_LISTEN=127.0.0.1:0", "SLUICE_MQTT_TLS_CERT="+ca.Path("node.pem"), "SLUICE_MQTT_TLS_KEY="+ca.Path("node.key"))
 	})
 	var ports []string

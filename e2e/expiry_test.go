@@ -60,7 +60,7 @@ func TestExpiryFollowsTheAgreedTime(t *testing.T) {
 		o.Binary, o.Shards = withClock, 1
 		o.Environ = []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none", "SLUICE_HTTP_AUTH_JWT_ISSUER=test", "SLUICE_HTTP_AUTH_JWT_AUDIENCE=sluice",
 			"SLUICE_HTTP_AUTH_JWT_KEYS=" + keys, "SLUICE_HTTP_AUTH_JWT_ALGORITHMS=EdDSA", "SLUICE_HTTP_AUTH_JWT_ROLES=staff=viewer",
-			"SLUICE_MQTT_AUTH_JWT_KEYS=" + keys, "SLUICE_MQTT_AUTH_JWT_ALGORITHMS=EdDSA"}
+			"SLUICE_MQTT_AUTH_JWT_KEYS=" + keys, "SLUICE_MQTT_AUTH_JWT_ALGORITHMS=EdDSA", "SLUICE_CLUSTER_INIT_CLOSED=false"}
 		o.Prefix = func(i int) []string {
 			if i > 0 {
 				return nil

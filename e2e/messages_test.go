@@ -126,7 +126,7 @@ func TestOnlyAdminsWatchAndPublishUntilTheyGrantIt(t *testing.T) {
 		others := []operatorAt{holder("otto", "--role operator"), holder("rita", "--role operator --allow read,commands"), holder("tom", "--role operator --group north")}
 		open.run(1, "", "token create x --role viewer --allow publish", "requires the role operator")
 		open.run(1, "", "token create x --role viewer --allow watch --group north", "cannot be limited to groups")
-		admin.run(0, "", "cluster security close --confirm")
+		admin.run(0, "", "cluster security close --confirm --keep all")
 
 		for _, o := range append(others, watcher) {
 			o.run(1, "", "pub hall/valve open", "only admins may publish", "--allow read,publish")

@@ -18,13 +18,17 @@ import (
 )
 
 func (c *Config) validateClosed(problem problems) {
-	if c.Cluster.InitClosed && c.HTTP.Auth.Anonymous != auth.None {
+	if c.initClosed() && c.anonymousRole() != auth.None {
 		problem("cluster.init_closed", "requires http.auth.anonymous: none; remove it to allow anonymous requests")
 	}
 }
 
 func (n *node) openAccess() settings.Kind {
-	cfg := access.Config{Dir: n.cfg.Node.Data, Configured: n.cfg.HTTP.Auth.Anonymous, New: n.identity.ClusterID() == ""}
+	n.logFirstSteps()
+	cfg := access.Config{
+		Dir: n.cfg.Node.Data, New: n.identity.ClusterID() == "",
+		Configured: n.cfg.anonymousRole(), Unnamed: n.cfg.HTTP.Auth.Anonymous == "",
+	}
 	n.access = access.NewKeeper(cfg, accessCluster{n})
 	return settings.Kind{
 		Name: access.Kind, Max: 1, BytesMax: access.BytesMax, Check: access.Check,
@@ -37,6 +41,21 @@ func (n *node) settleNewNode(ctx context.Context) error {
 		return fmt.Errorf("read the limit of anonymous access: %w", err)
 	}
 	return n.access.Inherit(ctx)
+}
+
+// anonymous returns the role of a request without credentials. The default role on loopback is only for local requests.
+func (n *node) anonymous(ctx context.Context) auth.Role {
+	if isForeign(ctx) && n.cfg.HTTP.Auth.Anonymous == "" && !n.access.Declared() {
+		return auth.None
+	}
+	return n.access.Anonymous(ctx)
+}
+
+// sharedSettings reports the anonymous role that applies, which can depend on the cluster.
+func (n *node) sharedSettings() map[string]string {
+	values := n.cfg.shared()
+	values["http.auth.anonymous"] = string(n.access.Report().Configured)
+	return values
 }
 
 // noteUnauthenticated omits the requests of sluice cluster security, which reports the caller separately.
@@ -62,7 +81,7 @@ func (n *node) accessNotices() []string {
 // guardDebug reads the stored limit, because the debug listener starts before the rest of the node.
 func (n *node) guardDebug(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if limit := access.Stored(n.cfg.Node.Data); limit.Declared && limit.Anonymous != auth.Admin {
+		if limit := access.Stored(n.cfg.Node.Data); limit.Declared && limit.Anonymous != auth.Admin || !isLocal(r) {
 			guard := n.httpGuard.Load()
 			if guard == nil {
 				http.Error(w, "the node is starting and cannot verify tokens yet", http.StatusServiceUnavailable)

@@ -16,10 +16,11 @@ import (
 const startingMax = time.Minute
 
 func (n *node) operator() *backend.Operator {
+	people, devices := n.cfg.beginsClosed()
 	return &backend.Operator{
 		Self: n.identity.Peer(), Meta: n.meta, Members: n.gossip.Members, Connected: n.mux.Connected,
-		InitClosed: n.cfg.Cluster.InitClosed,
-		Joining:    func() bool { return n.identity.ClusterID() == "" && !accessCluster{n}.Founder() },
+		InitClosed: n.cfg.initClosed(), CloseAPI: people, CloseDevices: devices,
+		Joining: func() bool { return n.identity.ClusterID() == "" && !accessCluster{n}.Founder() },
 	}
 }
 
@@ -81,7 +82,7 @@ func (n *node) report() report {
 		AnonymousLimit: n.access.Report().Limit,
 		Starting:       joined == nil || time.Since(*joined) < startingMax,
 		FeatureLevel:   feature.Latest, RetentionHolds: n.retentionHolds(), Ready: n.serving.Load() && n.host.Replaying() == 0,
-		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.cfg.shared(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.accessNotices(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices(), n.stores.notices(), n.viewNotices(), n.attributeNotices()), Expiring: n.expiring.count(n.host),
+		Store: n.sys.store.Named(), Uses: n.sys.store.Uses(n.stores.kind), Settings: n.sharedSettings(), InForce: n.settings.InForce(), Open: slices.Concat(n.cfg.Cluster.open(), n.accessNotices(), n.cfg.MQTT.open(n.login.Mode(), n.policies.Enforced()), n.cfg.readable(n.login.Mode()), n.deviceTags.Notices(), n.stores.notices(), n.viewNotices(), n.attributeNotices()), Expiring: n.expiring.count(n.host),
 
 		CertificateNames: n.certificateNames(),
 		Resources:        n.resources(),

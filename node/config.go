@@ -104,7 +104,7 @@ func LoadConfig(path string, environ, set []string) (Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if err := cfg.takeCredentials(path); err != nil {
+	if err := errors.Join(cfg.takeCredentials(path), cfg.HTTP.Auth.readTokenFiles()); err != nil {
 		return cfg, fmt.Errorf("configuration %s: %w", path, err)
 	}
 	if err := cfg.Validate(); err != nil {

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -15,12 +17,16 @@ import (
 type HTTPAuthConfig struct {
 	// Role of unauthenticated requests: `none`, `telemetry`, `viewer`, `operator` or `admin`. Health checks and
 	// `/openapi.json` are always public. The [cluster's limit](../guides/security.md#closed-clusters) applies as well.
-	Anonymous auth.Role `yaml:"anonymous"`
+	Anonymous auth.Role `yaml:"anonymous" zero:"none, or admin on loopback while no login is configured"`
 	// Static admin token of at least 24 random characters, for installers. It works before the cluster exists and does
 	// not expire.
 	AdminToken string `yaml:"admin_token" zero:"none"`
+	// File that contains the admin token, if `admin_token` is empty. It is read at startup.
+	AdminTokenFile string `yaml:"admin_token_file" zero:"none"`
 	// Static viewer token, for Prometheus.
 	ViewerToken string `yaml:"viewer_token" zero:"none"`
+	// File that contains the viewer token, if `viewer_token` is empty. It is read at startup.
+	ViewerTokenFile string `yaml:"viewer_token_file" zero:"none"`
 	// Roles by certificate common name, such as `alice=admin`. Requires `http.tls.client_auth`.
 	Certificates []string `yaml:"certificates" zero:"none"`
 	// JSON Web Tokens from one issuer, such as an OIDC provider.
@@ -55,7 +61,7 @@ type HTTPJWTConfig struct {
 }
 
 func defaultHTTPAuth() HTTPAuthConfig {
-	return HTTPAuthConfig{Anonymous: auth.Admin, JWT: HTTPJWTConfig{Algorithms: []string{"RS256", "ES256"}, Claim: "roles"}, OIDC: defaultOIDC()}
+	return HTTPAuthConfig{JWT: HTTPJWTConfig{Algorithms: []string{"RS256", "ES256"}, Claim: "roles"}, OIDC: defaultOIDC()}
 }
 
 func (c *HTTPJWTConfig) verifier() jwt.Config {
@@ -64,7 +70,7 @@ func (c *HTTPJWTConfig) verifier() jwt.Config {
 
 func (c *HTTPConfig) validateAuth(problem problems) {
 	a := &c.Auth
-	if !slices.Contains(auth.Roles, a.Anonymous) {
+	if a.Anonymous != "" && !slices.Contains(auth.Roles, a.Anonymous) {
 		problem("http.auth.anonymous", "invalid role %q: use none, telemetry, viewer, operator or admin", a.Anonymous)
 	}
 	for _, t := range [][2]string{{"admin_token", a.AdminToken}, {"viewer_token", a.ViewerToken}} {
@@ -98,6 +104,27 @@ func (c *HTTPConfig) validateAuth(problem problems) {
 	if len(a.JWT.Roles) == 0 || a.JWT.Claim == "" {
 		problem("http.auth.jwt.roles", "no roles are granted: set a claim and map its values to roles")
 	}
+}
+
+// readTokenFiles fills in the static tokens from their files.
+func (c *HTTPAuthConfig) readTokenFiles() error {
+	return errors.Join(
+		readToken("http.auth.admin_token_file", c.AdminTokenFile, &c.AdminToken),
+		readToken("http.auth.viewer_token_file", c.ViewerTokenFile, &c.ViewerToken))
+}
+
+func readToken(key, path string, secret *string) error {
+	if *secret != "" || path == "" {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", key, err)
+	}
+	if *secret = strings.TrimSpace(string(text)); *secret == "" {
+		return fmt.Errorf("%s: %s is empty: generate a token with openssl rand -hex 16", key, path)
+	}
+	return nil
 }
 
 // grants reads a list of NAME=ROLE.

@@ -20,6 +20,7 @@ func TestWhoMayUseTheAPIIsCheckedAndToldWhileItIsOpen(t *testing.T) {
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
+		cfg.HTTP.Auth.Anonymous = cfg.anonymousRole()
 		if open := cfg.HTTP.open(); err == nil && (len(open) == 1) != (text == "{}") {
 			t.Errorf("%s: open is %q", text, open)
 		}

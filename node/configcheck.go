@@ -29,6 +29,9 @@ func (c *Config) Check(ctx context.Context, now time.Time) (warnings []string, e
 	if err := cluster.CheckDataDir(c.Node.Data, c.Node.ID, c.Node.Zone); err != nil {
 		problem("node.data", "%v", err)
 	}
+	if err := c.checkOpenByDefault(); err != nil {
+		errs = append(errs, err) // names the settings
+	}
 	if _, err := c.WAL.Encryption.Keys(); err != nil {
 		errs = append(errs, err) // names the setting
 	}

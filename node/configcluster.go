@@ -47,9 +47,10 @@ type ClusterConfig struct {
 	// Directory created by `sluice cert init`, relative to this file. It supplies the certificate, secret and seeds
 	// unless they are configured explicitly. The node copies it under `node.data` and renews the certificate there.
 	Credentials string `yaml:"credentials" zero:"credentials under node.data, if present"`
-	// Create the cluster closed, so that every listener requires credentials. It applies to `sluice cluster init` on this node,
-	// and requires `http.auth.anonymous: none`. Use `sluice cluster security close` for an existing cluster.
-	InitClosed bool `yaml:"init_closed"`
+	// Create the cluster [closed](../guides/security.md#closed-clusters), so that every listener requires credentials. `false`
+	// admits devices without credentials until `sluice device logins` sets a mode. Use `sluice cluster security close` for an
+	// existing cluster.
+	InitClosed *bool `yaml:"init_closed" zero:"closed, unless all listeners are on loopback"`
 	// Run as part of an [isolated copy](../guides/backup.md#rehearse-a-restore). Set it on every node that starts from a copy of
 	// another cluster's disks.
 	Isolated bool `yaml:"isolated"`

@@ -59,7 +59,7 @@ func overlaySet(cfg *Config, set []string) error {
 // notConfig lists variables with our prefix that are not keys of the file.
 var notConfig = []string{
 	"SLUICE_API", "SLUICE_API_CA", "SLUICE_API_CERT", "SLUICE_API_KEY", "SLUICE_TOKEN", "SLUICE_JOIN", "SLUICE_HELP", "SLUICE_BACKUP_KEY",
-	"SLUICE_API_NODES",
+	"SLUICE_API_NODES", "SLUICE_TOKEN_FILE",
 	"SLUICE_DATA", "SLUICE_TOOLS", "SLUICE_WORK", "SLUICE_NEED_KUBELETS", // of the tests, whose nodes inherit them
 }
 

@@ -13,7 +13,7 @@ type HTTPConfig struct {
 	// Address reported to clients. Required with `0.0.0.0` or NAT.
 	Advertise string `yaml:"advertise" zero:"http.listen"`
 	// Host names that requests may use, such as `localhost` or `*.example.net`. IP addresses are always allowed.
-	// This keeps web pages from reaching an open node by DNS rebinding.
+	// This keeps web pages from reaching an open node by DNS rebinding. While device logins are off, it also covers `mqtt.websocket.listen`.
 	AllowedHosts []string `yaml:"allowed_hosts" zero:"any"`
 	// Time that a client may take for the TLS handshake, and again for the header of a request.
 	HeaderTimeout time.Duration `yaml:"header_timeout" range:"1s to 10m"`

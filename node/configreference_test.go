@@ -138,7 +138,7 @@ func (e *entry) literal() string {
 	if d, ok := e.Interface().(time.Duration); ok {
 		return noRest.ReplaceAllString(d.String(), "$1")
 	}
-	if e.Kind() != reflect.String && e.Kind() != reflect.Slice {
+	if e.Kind() != reflect.String && e.Kind() != reflect.Slice && e.Kind() != reflect.Pointer {
 		return fmt.Sprint(e.Value)
 	}
 	b, err := yaml.MarshalWithOptions(e.Interface(), yaml.Flow(true))
@@ -155,6 +155,8 @@ func (e *entry) zero() string {
 		return ""
 	case e.Kind() == reflect.String || e.Kind() == reflect.Slice:
 		return "empty: " + zero
+	case e.Kind() == reflect.Pointer:
+		return "null: " + zero
 	default:
 		return "0: " + zero
 	}

@@ -19,7 +19,7 @@ func (c *Config) shared() map[string]string {
 		out["firmware.bucket.endpoint"], out["firmware.bucket.name"], out["firmware.bucket.prefix"] = b.Endpoint, b.Name, b.Prefix
 	}
 	out["shadows.size_kib_max"], out["shadows.history"] = fmt.Sprint(c.Shadows.SizeKiBMax), fmt.Sprint(c.Shadows.History)
-	out["http.auth.anonymous"] = string(c.HTTP.Auth.Anonymous)
+	out["http.auth.anonymous"] = string(c.anonymousRole())
 	for _, section := range c.access() {
 		maps.Copy(out, section)
 	}

@@ -50,6 +50,9 @@ func setValue(v reflect.Value, text string) error {
 			return fmt.Errorf("%s is neither true nor false", harmless(text))
 		}
 		v.SetBool(b)
+	case reflect.Pointer: // a key whose absence differs from its zero value
+		v.Set(reflect.New(v.Type().Elem()))
+		return setValue(v.Elem(), text)
 	case reflect.Slice:
 		v.Set(reflect.ValueOf(strings.Split(text, ",")))
 	default:

@@ -91,6 +91,8 @@ func startMemFleet(b *testing.B, limit int) *memFleet {
 	cfg.Cluster.Listen, cfg.Cluster.Gossip, cfg.Cluster.Secret = host+":7400", host+":7401", "a secret of the benchmark, long enough"
 	cfg.MQTT.Listen, cfg.HTTP.Listen = host+":1883", host+":8080"
 	cfg.MQTT.ConnectionsMax, cfg.MQTT.Limits.Connects = limit, 1e6
+	cfg.Cluster.InitClosed = new(false)
+	cfg.HTTP.Auth.Anonymous = "admin"
 	cfg.defaults()
 	network := simnet.New(rand.New(rand.NewPCG(1, 1)))
 	var running atomic.Pointer[node]

@@ -49,6 +49,9 @@ func Run(ctx context.Context, log *obs.Log, version string, cfg Config) error {
 // runOn runs a node on a system. What wraps errRestart is not fatal either: the node
 // goes on as the same incarnation.
 func runOn(ctx context.Context, logger *slog.Logger, version string, cfg Config, sys system) error {
+	if err := cfg.checkOpenByDefault(); err != nil {
+		return err
+	}
 	if err := cfg.keepCredentials(); err != nil {
 		return err
 	}

@@ -41,8 +41,8 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 	n.alarms.Register(func() []alarm.Alarm { return n.tokens.AlarmDetails(clock.Now()) }) // the same on all nodes
 	n.settings.Follow()                                                                   // the tokens of before the start count at once
 	cfg := httpauth.Config{
-		Anonymous: c.Anonymous, Certificates: certificates, Mapping: mapping,
-		CurrentAnonymous: n.access.Anonymous,
+		Anonymous: n.cfg.anonymousRole(), Certificates: certificates, Mapping: mapping,
+		CurrentAnonymous: n.anonymous,
 		Unauthenticated:  n.noteUnauthenticated,
 		Settled:          func() bool { return n.joined.Load() != nil },
 		Bearer: func(claims jwt.Claims) (auth.Principal, error) {

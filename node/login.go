@@ -53,6 +53,7 @@ func (n *node) asksClients() bool {
 // credentials are on.
 func (n *node) askClients(cfg *broker.Config) {
 	cfg.Authenticator, cfg.Unproven = gatedLogin{provision.Login{Login: n.login, Service: n.provision}, &n.resizing.requests}, n.login.Unproven
+	n.checkWebSocketHosts(cfg)
 	for i := range cfg.Endpoints {
 		e := &cfg.Endpoints[i]
 		if e.TLS == nil {

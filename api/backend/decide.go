@@ -35,8 +35,10 @@ type Operator struct {
 	}
 	Members   func() []gossip.Member // that are known, this one included
 	Connected func(peer string) bool
-	// InitClosed makes Init create a closed cluster.
+	// InitClosed makes a new or restored cluster closed.
 	InitClosed bool
+	// CloseAPI and CloseDevices make a new cluster require credentials. A restored one keeps the settings of its backup.
+	CloseAPI, CloseDevices bool
 	// Joining, unless nil, reports whether this node does not know yet which credentials its cluster requires.
 	Joining func() bool
 }
@@ -118,10 +120,7 @@ func (o *Operator) Init(ctx context.Context, req v1.InitRequest) error {
 	if req.Shards == 0 || req.Shards > shardsMax {
 		return fmt.Errorf("invalid shard count %d: use 1 to %d (24 for three nodes): %w", req.Shards, shardsMax, v1.ErrInvalid)
 	}
-	spec := meta.InitSpec{Shards: req.Shards, Replicas: req.Replicas}
-	if o.InitClosed {
-		spec.Settings = closedSettings()
-	}
+	spec := meta.InitSpec{Shards: req.Shards, Replicas: req.Replicas, Settings: o.initialSettings()}
 	if spec.Replicas == 0 {
 		spec.Replicas = meta.ReplicasDefault // a cluster with fewer nodes gets them as it grows
 	}

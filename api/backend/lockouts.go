@@ -31,7 +31,7 @@ func (b *Backend) serveLockouts() {
 }
 
 // Lockouts implements api.Security.
-func (b *Backend) Lockouts(ctx context.Context) (list []string, _ error) {
+func (b *Backend) Lockouts(ctx context.Context, req v1.CloseRequest) (list []string, _ error) {
 	if _, err := b.fleetShards(); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,11 @@ func (b *Backend) Lockouts(ctx context.Context) (list []string, _ error) {
 	}
 	slices.Sort(list)
 	ofDevices, err := b.deviceLockouts(ctx)
-	return append(list, ofDevices...), err
+	if err != nil {
+		return nil, err
+	}
+	revoked, err := b.anonymousCredentials(ctx, req, b.grantsAdmin(ctx))
+	return slices.Concat(list, ofDevices, anonymousLockouts(revoked)), err
 }
 
 func (b *Backend) deviceLockouts(ctx context.Context) (list []string, _ error) {

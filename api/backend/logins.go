@@ -97,10 +97,7 @@ func (b *Backend) SetDeviceLogins(ctx context.Context, mode string, force bool) 
 			return err
 		}
 	}
-	text := string(m)
-	if m == devices.Off {
-		text = ""
-	}
+	text := string(m) // also Off, because a node on a network refuses to start while no mode is set
 	if mode == devices.LearnUsers {
 		text = mode
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
@@ -57,11 +59,32 @@ func (b *Backend) SecurityState(ctx context.Context) (v1.Security, error) {
 	return state, err
 }
 
-// CloseCluster implements api.Security with one log entry.
-func (b *Backend) CloseCluster(ctx context.Context) error {
+// CloseCluster implements api.Security. It revokes first, while an anonymous caller still may, and again for the credentials
+// that were created in between. An unavailable audit log does not keep the cluster open.
+func (b *Backend) CloseCluster(ctx context.Context, req v1.CloseRequest) error {
 	if _, err := b.fleetShards(); err != nil {
 		return err
 	}
+	open := b.grantsAdmin(ctx)
+	first, cancel := context.WithTimeout(ctx, revokeFirstMax)
+	defer cancel()
+	if err := b.revokeAnonymous(first, req, open); errors.Is(err, v1.ErrConflict) {
+		return fmt.Errorf("the cluster was not closed: %w", err)
+	}
+	if err := b.requireCredentials(ctx); err != nil {
+		return err
+	}
+	if err := b.revokeAnonymous(ctx, req, open); err != nil {
+		return &api.UnavailableError{Reason: "the cluster is closed, but credentials of anonymous callers may remain: repeat the command: " + err.Error()}
+	}
+	return nil
+}
+
+// revokeFirstMax leaves a request the time to close the cluster.
+const revokeFirstMax = 5 * time.Second
+
+// requireCredentials closes the cluster with one log entry.
+func (b *Backend) requireCredentials(ctx context.Context) error {
 	ctx, tx := b.Documents.Begin(ctx)
 	for kind, documents := range closedSettings() {
 		if err := b.changeDocument(ctx, kind, kind, replace(documents.Texts[kind])); err != nil {

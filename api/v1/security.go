@@ -1,6 +1,9 @@
 package v1
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/sluice-iot/sluice/auth"
 )
 
@@ -21,4 +24,25 @@ type SecurityRequest struct {
 type Lockouts struct {
 	Lockouts []string `json:"lockouts" nullable:"false" doc:"clients that closing the cluster may lock out"`
 	Caller   bool     `json:"caller" doc:"this request has no admin credential"`
+}
+
+// CloseRequest has the parameters of POST /api/v1/security/close, which revokes the credentials that anonymous callers have created.
+type CloseRequest struct {
+	// Keep has the exceptions: token/NAME, claim/NAME, authority/NAME, device/ID, KeepDevices or KeepAll.
+	Keep []string
+	// RevokeDevices permits the revocation of device credentials. Without it, they must all be kept.
+	RevokeDevices bool
+}
+
+// The items of CloseRequest.Keep that cover several credentials.
+const (
+	KeepAll     = "all"
+	KeepDevices = "devices"
+)
+
+// Keeps reports whether the credential KIND/NAME stays valid.
+func (r CloseRequest) Keeps(name string) bool {
+	return slices.ContainsFunc(r.Keep, func(item string) bool {
+		return item == name || item == KeepAll || item == KeepDevices && strings.HasPrefix(name, "device/")
+	})
 }

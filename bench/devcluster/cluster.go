@@ -273,6 +273,10 @@ func (c *Cluster) configureNode(zone string, at addresses) (*Node, error) {
 		"http":    map[string]any{"listen": info.HTTP},
 		"wal":     map[string]any{"segment_mib": c.opt.segmentMiB(), "max_mib": c.opt.LogMaxMiB},
 	}
+	if len(c.opt.Hosts) > 0 { // the default is open only on loopback; Secure replaces the section http
+		cluster["init_closed"] = false
+		cfg["http"] = map[string]any{"listen": info.HTTP, "auth": map[string]any{"anonymous": "admin"}}
+	}
 	if c.opt.Edge {
 		info.Shared = at.shared
 		cfg["shared"] = map[string]any{"listen": at.shared}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Adds tokens and closed.yaml to the .env of the current directory, so that docker compose up creates a closed cluster.
+# Adds tokens and closed.yaml to the .env of the current directory, so that programs on the host can read the tokens there.
 set -eu
 if grep -qs '^ADMIN_TOKEN=' .env; then
 	echo ".env already has the tokens"

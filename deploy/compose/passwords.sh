@@ -18,8 +18,16 @@ password sluice 65532 '*:*:*:sluice:' # a line of .pgpass
 password grafana 472
 password grafana-admin 472
 
-# The API token of Prometheus and Grafana. An open cluster ignores it.
-printf '%s' "${VIEWER_TOKEN:-none}" | tee grafana-token >prometheus
+# token FILE [VALUE]: an API token of the nodes, which a value from .env replaces
+token() {
+	password "$1" 65532
+	[ -z "${2:-}" ] || printf '%s' "$2" >"$1"
+	chmod 0400 "$1"
+}
+
+token admin-token "${ADMIN_TOKEN:-}"
+token viewer-token "${VIEWER_TOKEN:-}"
+tee grafana-token <viewer-token >prometheus
 chown 65534 prometheus
 chown 472 grafana-token
 sync

@@ -8,6 +8,9 @@ mqtt:
   listen: 0.0.0.0:1883
 http:
   listen: 0.0.0.0:8080
+  auth:
+    admin_token_file: /run/passwords/admin-token
+    viewer_token_file: /run/passwords/viewer-token
 store:
   database: postgres://sluice@timescaledb/telemetry?sslmode=disable&passfile=/run/passwords/sluice
 trace:

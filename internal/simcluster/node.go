@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -77,10 +78,12 @@ func (n *Node) configure(cfg *node.Config, dir string) {
 		Gossip:      n.host + ":7401",
 		Secret:      secret,
 		SnapshotMiB: 64,
+		InitClosed:  new(false),
 		Seeds:       []string{"10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"},
 	}
 	cfg.MQTT.Listen = n.host + ":1883"
 	cfg.HTTP.Listen = n.host + ":8080"
+	cfg.HTTP.Auth.Anonymous = auth.Admin
 	cfg.Flush.Interval = 2 * time.Second
 	cfg.WAL.SegmentMiB = 1
 	cfg.WAL.SnapshotKiB = 48

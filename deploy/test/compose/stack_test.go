@@ -53,7 +53,9 @@ func read(t *testing.T) *stack {
 // start brings up the nodes, their database, and more services.
 func start(t *testing.T, more ...string) *stack {
 	t.Helper()
-	return read(t).start(t, "", more...)
+	s := read(t)
+	s.Shell = s.With("COMPOSE_FILE=compose.yaml:deploy/test/compose/testdata/open.yaml")
+	return s.start(t, "", more...)
 }
 
 func (s *stack) start(t *testing.T, token string, more ...string) *stack {

@@ -34,7 +34,8 @@ type Cluster interface {
 // Config describes a node.
 type Config struct {
 	Dir        string    // the data directory
-	Configured auth.Role // http.auth.anonymous
+	Configured auth.Role // http.auth.anonymous, or its default
+	Unnamed    bool      // the configuration names no role, so a declared limit replaces Configured
 	New        bool      // the data directory belongs to no cluster yet
 }
 
@@ -79,12 +80,25 @@ func (k *Keeper) document() *document {
 // Report returns what this node knows without asking its peers.
 func (k *Keeper) Report() Node {
 	settled := k.Settled()
+	declared := k.Declared() // before the limit, so that a concurrent declaration cannot widen the previous one
 	d := k.document()
 	limit := d.limit.Anonymous
 	if !settled || d.text == "" {
 		limit = intersect(limit, k.stored.Load().Anonymous)
 	}
+	if k.cfg.Unnamed && declared {
+		return Node{Configured: auth.Admin, Limit: limit}
+	}
 	return Node{Configured: k.cfg.Configured, Limit: limit}
+}
+
+// Declared reports whether an administrator has set the limit.
+func (k *Keeper) Declared() bool {
+	d := k.document()
+	if !k.Settled() || d.text == "" {
+		return k.stored.Load().Declared
+	}
+	return d.limit.Declared
 }
 
 // Settled reports whether the node no longer asks its peers.

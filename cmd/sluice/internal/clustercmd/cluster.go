@@ -55,6 +55,7 @@ func (c *clusterInitCmd) Run(ctx context.Context) error {
 			return err
 		}
 		printCreated(output.Stdout, &st)
+		printFirstSteps(ctx, cl)
 		return nil
 	})
 }

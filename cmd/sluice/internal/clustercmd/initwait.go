@@ -54,5 +54,6 @@ func (c *clusterInitCmd) ifThere(ctx context.Context, cl *client.Client) error {
 		return err
 	}
 	printCreated(output.Stdout, &st)
+	printFirstSteps(ctx, cl)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"time"
 
@@ -51,21 +52,40 @@ func printSecurity(state v1.Security) {
 	}
 }
 
+// printFirstSteps tells how to get into a new cluster that requires credentials.
+func printFirstSteps(ctx context.Context, cl *client.Client) {
+	state, err := cl.Security(ctx)
+	problem, _ := errors.AsType[*client.Error](err)
+	lockedOut := problem != nil && problem.Status == http.StatusUnauthorized
+	if lockedOut || err == nil && state.Anonymous == auth.None {
+		fmt.Fprintln(output.Stdout, "  The API requires a token. To log in, run on a node, where DATA is its data directory:")
+		fmt.Fprintln(output.Stdout, "    export SLUICE_TOKEN=$(sluice token create NAME --role admin --token-file DATA/admin.token)")
+	}
+	if lockedOut || state.DeviceLogins == "required" {
+		fmt.Fprintln(output.Stdout, "  Devices require credentials. To add one, and print its MQTT password:")
+		fmt.Fprintln(output.Stdout, "    sluice device register ID --token")
+	}
+}
+
 type securityCloseCmd struct {
 	connect.APIFlags
 	DryRun  bool `xor:"mode" help:"Only show who would be locked out."`
 	Confirm bool `xor:"mode" help:"Close the cluster even if clients would be locked out."`
+
+	Keep          []string `placeholder:"KIND/NAME" help:"Credentials from anonymous callers that stay valid: token/NAME, claim/NAME, authority/NAME, device/ID, devices or all."`
+	RevokeDevices bool     `help:"Revoke the device credentials from anonymous callers that --keep does not name."`
 }
 
 // Help implements kong.
 func (securityCloseCmd) Help() string {
-	return "No restart is needed. If you call it without an admin token, it creates one and prints it."
+	return "No restart is needed. If you call it without an admin token, it creates one and prints it. " +
+		"Other tokens that anonymous callers have created are revoked."
 }
 
 // Run implements kong.
 func (c *securityCloseCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
-		found, err := cl.Lockouts(ctx)
+		found, err := cl.LockoutsKeeping(ctx, c.Keep)
 		if err != nil && (!c.Confirm || !errors.Is(err, v1.ErrUnavailable)) {
 			return err
 		}
@@ -83,11 +103,11 @@ func (c *securityCloseCmd) Run(ctx context.Context) error {
 		if len(found.Lockouts) > 0 && !c.Confirm {
 			return errors.New("nothing was changed: give these clients credentials, then add --confirm")
 		}
-		return closeCluster(ctx, cl, found.Caller)
+		return closeCluster(ctx, cl, v1.CloseRequest{Keep: c.Keep, RevokeDevices: c.RevokeDevices}, found.Caller)
 	})
 }
 
-func closeCluster(ctx context.Context, cl *client.Client, needsToken bool) error {
+func closeCluster(ctx context.Context, cl *client.Client, req v1.CloseRequest, needsToken bool) error {
 	if needsToken {
 		name := "admin-" + time.Now().UTC().Format("20060102-150405")
 		created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
@@ -95,8 +115,9 @@ func closeCluster(ctx context.Context, cl *client.Client, needsToken bool) error
 			return err
 		}
 		fmt.Fprintf(output.Stdout, "your token %s is valid until %s, and is not shown again:\n  export SLUICE_TOKEN=%s\n", name, created.Expires, created.Secret)
+		cl = cl.WithToken(created.Secret) // the caller's token stays valid
 	}
-	if err := cl.CloseCluster(ctx); err != nil {
+	if err := cl.CloseClusterWith(ctx, req); err != nil {
 		return err
 	}
 	fmt.Fprintln(output.Stdout, closedMessage)

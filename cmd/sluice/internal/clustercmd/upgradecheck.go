@@ -19,7 +19,8 @@ var errUpgradeBlocked = errors.New("the upgrade could fail or lose readings: res
 
 type upgradeCheckCmd struct {
 	connect.APIFlags
-	JSON bool `name:"json" help:"Print JSON."`
+	JSON           bool `name:"json" help:"Print JSON."`
+	ConfiguredOpen bool `help:"Confirm that the nodes' files permit access without credentials (http.auth.anonymous, cluster.init_closed: false)."`
 }
 
 func (c *upgradeCheckCmd) Run(ctx context.Context) error {
@@ -34,7 +35,7 @@ func (c *upgradeCheckCmd) Run(ctx context.Context) error {
 		if st.FeatureLevel > feature.Latest {
 			return errors.New("the cluster is newer than this command: run the check with the release that you want to install")
 		}
-		report := upgradecheck.Run(ctx, upgradecheck.Config{}, cl, &st)
+		report := upgradecheck.Run(ctx, upgradecheck.Config{ConfiguredOpen: c.ConfiguredOpen}, cl, &st)
 		if !c.JSON {
 			report.Print(output.Stdout)
 		} else if err := output.JSON(output.Stdout, report); err != nil {
@@ -57,7 +58,7 @@ func (c *upgradeNodesCmd) check(ctx context.Context, roll *upgrade.Roll, st *v1.
 		fmt.Fprintf(output.Stderr, "sluice: warning: this command checks only for lost readings, because it is not of release %s\n", roll.Version)
 	}
 	return c.ask(func(cl *client.Client) error {
-		report := upgradecheck.Run(ctx, upgradecheck.Config{OnlyLoss: target != feature.Latest}, cl, st)
+		report := upgradecheck.Run(ctx, upgradecheck.Config{OnlyLoss: target != feature.Latest, ConfiguredOpen: c.ConfiguredOpen}, cl, st)
 		report.Print(output.Stderr)
 		if report.Count(upgradecheck.Stop) > 0 {
 			return fmt.Errorf("%w, or pass --skip-check; no node was restarted", errUpgradeBlocked)

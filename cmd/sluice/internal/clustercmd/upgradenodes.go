@@ -35,6 +35,8 @@ type upgradeNodesCmd struct {
 	Timeout       time.Duration `default:"10m" help:"Timeout for each command, and for each node to catch up."`
 	DryRun        bool          `help:"Only run the upgrade check, and list the nodes that would be restarted, in order."`
 	SkipCheck     bool          `help:"Do not run sluice cluster upgrade check first."`
+
+	ConfiguredOpen bool `help:"Confirm that the nodes' files permit access without credentials (http.auth.anonymous, cluster.init_closed: false)."`
 }
 
 func (c *upgradeNodesCmd) Run(ctx context.Context) error {

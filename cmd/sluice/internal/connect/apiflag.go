@@ -26,7 +26,7 @@ type APIFlags struct {
 	Cert string `name:"api-cert" env:"SLUICE_API_CERT" placeholder:"FILE" help:"Client certificate (PEM) for mTLS; requires --api-key."`
 	Key  string `name:"api-key" env:"SLUICE_API_KEY" placeholder:"FILE" help:"Private key (PEM) of the client certificate."`
 
-	TokenFile string `name:"token-file" placeholder:"FILE" help:"File containing the API token; default: SLUICE_TOKEN, then sluice/token in your configuration directory."`
+	TokenFile string `name:"token-file" env:"SLUICE_TOKEN_FILE" placeholder:"FILE" help:"File containing the API token; default: SLUICE_TOKEN, then sluice/token in your configuration directory."`
 }
 
 // With runs f with a client and turns its errors into something that helps.

@@ -18,6 +18,8 @@ const checkTimeout = 30 * time.Second
 // Config selects the checks.
 type Config struct {
 	OnlyLoss bool // omit the checks that cannot stop an upgrade
+	// ConfiguredOpen says that the configuration files permit the access that needs no credentials.
+	ConfiguredOpen bool
 }
 
 type checker struct {
@@ -37,6 +39,7 @@ func Run(ctx context.Context, cfg Config, cl *client.Client, status *v1.Status) 
 	c.run(ctx, "policy", Stop, c.checkPolicies)
 	c.run(ctx, "mapping", Stop, c.checkMappings)
 	if !cfg.OnlyLoss {
+		c.run(ctx, "access", Stop, c.checkAccess)
 		c.run(ctx, "rule", Unchecked, c.checkRules)
 		c.run(ctx, "agent", Unchecked, c.checkAgents)
 		c.run(ctx, compatibilityKind, Unchecked, c.checkMeanings)
