@@ -49,6 +49,9 @@ func (c *HTTPConfig) validate(problem problems) {
 	} else if (t.Cert == "") != (t.Key == "") || t.Cert == "" && t.ClientAuth != tlsfiles.ClientAuthNone && t.ClientAuth != "" {
 		problem("http.tls", "has no certificate: set cert and key to PEM files, or remove the section")
 	}
+	if c.TLS.ClientCA != "" && !asksForCertificates(c.TLS.ClientAuth) {
+		problem("http.tls.client_ca", "has no effect: set http.tls.client_auth to required or optional, or remove the CA")
+	}
 	c.validateAuth(problem)
 	validateClientAuth("http.tls", c.TLS.ClientAuth, c.TLS.ClientCA, problem)
 }

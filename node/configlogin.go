@@ -11,7 +11,7 @@ import (
 )
 
 // MQTTAuthConfig is who vouches for devices, beside the credentials that the cluster has
-// ([the order](device-authentication.md#order-of-checks)). It counts once `sluice device logins` is on.
+// ([the order](device-authentication.md#order-of-checks)). With it, a new cluster requires device logins.
 type MQTTAuthConfig struct {
 	// JSON Web Tokens, sent as the password or user name.
 	JWT MQTTJWTConfig `yaml:"jwt"`
@@ -25,7 +25,7 @@ type MQTTJWTConfig struct {
 	Keys string `yaml:"keys" zero:"registered device keys only"`
 	// File with a shared secret, which enables HS256. Add HS384 or HS512 to `algorithms` if needed. It is read at startup.
 	SecretFile string `yaml:"secret_file" zero:"no HS256"`
-	// Exact value of the `iss` claim. With keys from a URL, set this or `audience` to exclude other applications' tokens.
+	// Exact value of the `iss` claim. It requires `audience`, which excludes other applications' tokens.
 	Issuer string `yaml:"issuer" zero:"any"`
 	// Accepted audiences.
 	Audience []string `yaml:"audience" zero:"any"`
@@ -89,6 +89,10 @@ func (c *MQTTAuthConfig) validate(problem problems) {
 	}
 	if !c.JWT.hasIssuer() && (c.JWT.Issuer != "" || len(c.JWT.Audience) > 0) {
 		problem("mqtt.auth.jwt.keys", "is empty, so no token can be verified: specify a file or an https URL")
+	}
+	if c.JWT.Issuer != "" && len(c.JWT.Audience) == 0 {
+		problem("mqtt.auth.jwt.audience", "is empty, so the issuer's tokens for other applications would be accepted: "+
+			"specify the audience of the devices' tokens. If the issuer signs only for devices, set audience_claim to iss, and audience to the issuer")
 	}
 	if c.Webhook.URL != "" {
 		f := c.Webhook.function()

@@ -12,7 +12,7 @@ func (c *Config) shared() map[string]string {
 	shown.HideSecrets()
 	out := map[string]string{
 		"cluster.isolated": fmt.Sprint(c.Cluster.Isolated),
-		"store.retention":  c.Store.Retention.String(), "wal.encryption.enabled": fmt.Sprint(c.WAL.Encryption.Enabled),
+		"store.retention":  c.Store.Retention.String(), "wal.encryption.enabled": fmt.Sprint(c.WAL.Encryption.enabled()),
 		"alerts.webhook.url": shown.Alerts.Webhook.URL, "alerts.webhook.severity_min": fmt.Sprint(c.Alerts.Webhook.SeverityMin),
 	}
 	if b := shown.firmwareBucket(); b.Endpoint != "" {

@@ -92,7 +92,7 @@ func (n *node) tryLog() error {
 	}
 	log, err := wal.Open(n.logger, n.registry, wal.Config{
 		Dir: n.sys.dir(n.cfg.Node.Data, "wal"), FS: n.sys.disk, Linger: n.sys.logLinger, Node: n.identity.Peer(), SegmentBytes: int64(n.cfg.WAL.SegmentMiB) << 20,
-		SpareSegments: n.cfg.WAL.spares(), Encrypt: n.cfg.WAL.Encryption.Enabled, Keys: keys, Keyring: n.keyring, OnDamage: n.onLogDamage,
+		SpareSegments: n.cfg.WAL.spares(), Encrypt: n.cfg.WAL.Encryption.enabled(), Keys: keys, Keyring: n.keyring, OnDamage: n.onLogDamage,
 		ScrubBytesPerSecond: int64(n.cfg.WAL.ScrubMiBPerSecond) << 20, ScrubEvery: n.cfg.WAL.ScrubEvery,
 		CacheBytes: min(wal.DefaultCacheBytes, n.cfg.Node.resources().MemoryBytes/logCacheShare),
 		Deferrable: n.cfg.WAL.deferrable(), DeferFor: roundSpread,

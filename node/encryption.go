@@ -11,13 +11,20 @@ import (
 
 // EncryptionConfig is encryption at rest of the log, and of the files that hold its content.
 type EncryptionConfig struct {
-	// Encrypt new records and snapshots; requires a key. Adds 32 bytes per record. Decryption needs only the keys.
-	Enabled bool `yaml:"enabled"`
+	// Encrypt new records and snapshots; requires a key. Adds 32 bytes per record. With `false`, the keys only decrypt.
+	Enabled *bool `yaml:"enabled" zero:"on if a key is set"`
 	// File with one key per line; keep it outside `node.data`. Keys are 32 bytes in base64 or hexadecimal (`openssl rand
 	// -base64 32`), and `#` starts a comment. The first key encrypts; all keys decrypt.
 	KeyFile string `yaml:"key_file" zero:"none"`
 	// Comma-separated keys, which follow those in `key_file`.
 	Key string `yaml:"key" zero:"none"`
+}
+
+func (c *EncryptionConfig) enabled() bool {
+	if c.Enabled != nil {
+		return *c.Enabled
+	}
+	return c.KeyFile != "" || c.Key != ""
 }
 
 // Keys reads the operator keys.
@@ -36,14 +43,14 @@ func (c *EncryptionConfig) Keys() ([]wal.Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("wal.encryption: %w", err)
 	}
-	if c.Enabled && len(keys) == 0 {
+	if c.enabled() && len(keys) == 0 {
 		return nil, errors.New("wal.encryption.enabled needs a key: set wal.encryption.key_file or SLUICE_WAL_ENCRYPTION_KEY")
 	}
 	return keys, nil
 }
 
 func (c *EncryptionConfig) validate() error {
-	if c.Enabled && c.KeyFile == "" && c.Key == "" {
+	if c.enabled() && c.KeyFile == "" && c.Key == "" {
 		return errors.New("needs a key: set wal.encryption.key_file or SLUICE_WAL_ENCRYPTION_KEY")
 	}
 	_, err := wal.ParseKeys(c.Key)
@@ -57,7 +64,7 @@ func (c *EncryptionConfig) Keyring() (*atrest.Keyring, error) {
 	for i, k := range keys {
 		ring[i] = atrest.Key{ID: k.ID(), Secret: k}
 	}
-	return atrest.NewKeyring(ring, c.Enabled), err
+	return atrest.NewKeyring(ring, c.enabled()), err
 }
 
 func (n *node) openKeyring() (err error) {

@@ -16,7 +16,7 @@ func TestEncryptionWithoutAKeyIsRefused(t *testing.T) {
 	}
 	key := wal.Key{7}
 	cfg, err := LoadConfig(temp(t, "n.yaml", strings.ReplaceAll(text, "true", "false")), []string{"SLUICE_WAL_ENCRYPTION_ENABLED=true", "SLUICE_WAL_ENCRYPTION_KEY=" + hex.EncodeToString(key[:])}, nil)
-	if err != nil || !cfg.WAL.Encryption.Enabled {
+	if err != nil || !cfg.WAL.Encryption.enabled() {
 		t.Fatalf("%+v, %v", cfg.WAL.Encryption, err)
 	}
 	if keys, err := cfg.WAL.Encryption.Keys(); err != nil || len(keys) != 1 || keys[0] != key {

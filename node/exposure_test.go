@@ -83,3 +83,27 @@ func TestOnlyLocalRequestsAreOpenByDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestAConfiguredProtectionIsInForceOrRefused(t *testing.T) {
+	load := func(settings string) (Config, error) {
+		return LoadConfig(temp(t, "n.yaml", minimalConfig), nil, strings.Fields(settings))
+	}
+	for settings, want := range map[string]string{
+		"mqtt.auth.jwt.keys=keys.json mqtt.auth.jwt.issuer=id":       "mqtt.auth.jwt.audience",
+		"http.tls.cert=c http.tls.key=k http.tls.client_ca=ca.pem":   "http.tls.client_auth",
+		"http.auth.admin_token_file=" + temp(t, "empty.token", "\n"): "is empty",
+	} {
+		if _, err := load(settings); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", settings, err, want)
+		}
+	}
+	for settings, want := range map[string]bool{
+		"":                             false,
+		"wal.encryption.key_file=keys": true,
+		"wal.encryption.key_file=keys wal.encryption.enabled=false": false,
+	} {
+		if cfg, err := load(settings); err != nil || cfg.WAL.Encryption.enabled() != want {
+			t.Errorf("%q: %v, want encryption %v", settings, err, want)
+		}
+	}
+}

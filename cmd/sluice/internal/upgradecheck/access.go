@@ -74,6 +74,13 @@ func (c *checker) checkAccess(ctx context.Context) error {
 		c.checkOpenAPI(old, security)
 		c.checkOpenDevices(old, security)
 	}
+	noAudience := old.where(func(n v1.Node) bool {
+		return old.setsAny(n, "mqtt.auth.jwt.issuer") && !old.setsAny(n, "mqtt.auth.jwt.audience")
+	})
+	if len(noAudience) > 0 {
+		c.add(Stop, "access", noAudience, "These nodes will refuse to start, because mqtt.auth.jwt.issuer requires an audience. "+
+			"Set mqtt.auth.jwt.audience to that of the devices' tokens, and restart the nodes.", "")
+	}
 	return nil
 }
 
