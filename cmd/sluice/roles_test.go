@@ -239,6 +239,10 @@ func TestTheTokenComesFromTheFirstPlaceThatHasOne(t *testing.T) {
 		w.WriteHeader(http.StatusUnauthorized)
 	}))
 	defer web.Close()
+	t.Setenv("SLUICE_API", web.URL)
+	if err := os.Remove(own + ".origins"); err != nil { // the token is bound to the default address
+		t.Fatal(err)
+	}
 	if err := os.Chmod(own, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -143,8 +143,7 @@ func (s *liveSource) look(ctx context.Context) (_ *v1.Live, first error) {
 func (s *liveSource) ask(ctx context.Context, address string) (*v1.Live, error) {
 	ctx, cancel := context.WithTimeout(ctx, topAnswerMax)
 	defer cancel()
-	flag := s.flag
-	flag.API = address
+	flag := s.flag.AtNode(address)
 	var live v1.Live
 	err := flag.With(func(cl *client.Client) (err error) {
 		live, err = cl.Live(ctx, s.devices)

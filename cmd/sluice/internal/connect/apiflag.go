@@ -27,6 +27,9 @@ type APIFlags struct {
 	Key  string `name:"api-key" env:"SLUICE_API_KEY" placeholder:"FILE" help:"Private key (PEM) of the client certificate."`
 
 	TokenFile string `name:"token-file" env:"SLUICE_TOKEN_FILE" placeholder:"FILE" help:"File containing the API token; default: SLUICE_TOKEN, then sluice/token in your configuration directory."`
+
+	reportedBy string // the addresses of the cluster that has reported API, or ""
+	withheld   string // the remedy if API does not get the saved token, or ""
 }
 
 // With runs f with a client and turns its errors into something that helps.
@@ -103,6 +106,8 @@ func (a *APIFlags) explain(err error) error {
 		api = u.Redacted() // it may have a password
 	}
 	switch {
+	case errors.As(err, &problem) && problem.Status == http.StatusUnauthorized && a.withheld != "":
+		return fmt.Errorf("%w; %s", err, a.withheld)
 	case errors.As(err, &problem) && problem.Status == http.StatusUnauthorized:
 		return fmt.Errorf("%w; the token is read from --token-file, SLUICE_TOKEN or %s. The initial token is admin.token in a node's data directory", err, ownTokenFile())
 	case err == nil || errors.As(err, &problem) || errors.Is(err, context.Canceled):

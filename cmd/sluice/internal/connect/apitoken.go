@@ -20,6 +20,7 @@ func ownTokenFile() string {
 
 // Token finds what to show to the API, "" for nothing. It is never an argument, which a list of processes would show.
 func (a *APIFlags) Token() (string, error) {
+	a.withheld = ""
 	if a.TokenFile == "" {
 		if token := strings.TrimSpace(os.Getenv("SLUICE_TOKEN")); token != "" {
 			return token, nil
@@ -45,6 +46,9 @@ func (a *APIFlags) Token() (string, error) {
 	}
 	if token == "" || strings.ContainsAny(token, " \t\r\n") {
 		return "", fmt.Errorf("%s contains no token: expected a single line, as printed by sluice token create", path)
+	}
+	if a.TokenFile == "" {
+		return a.savedTokenFor(token)
 	}
 	return token, nil
 }
