@@ -18,7 +18,7 @@ cluster:                           # Discovery and authentication between nodes
   secret: change-me                # Secret shared by all nodes, at least 16 bytes
   other_secret: ""                 # Second accepted secret, for rotation; empty: none
   credentials: ""                  # Directory created by sluice cert init, relative to this file; empty: credentials under node.data, if present
-  init_closed: true                # Create the cluster closed, so that every listener requires credentials
+  init_closed: true                # Create the cluster closed, so that every listener requires credentials; null: closed, unless all listeners are on loopback
   isolated: false                  # Run as part of an isolated copy
   certificate_life: 2160h          # Lifetime of node certificates issued by the cluster CA
   tls:                             # mTLS between nodes; enable it on all nodes or none
@@ -104,9 +104,11 @@ http:                              # API, console, health checks and metrics
     client_ca: ""                  # PEM file of the CAs that sign client certificates; empty: none
     client_auth: none              # mTLS mode: none, optional or required
   auth:                            # Authentication and role-based access control (RBAC)
-    anonymous: none                # Role of unauthenticated requests: none, telemetry, viewer, operator or admin
+    anonymous: none                # Role of unauthenticated requests: none, telemetry, viewer, operator or admin; empty: none, or admin on loopback while no login is configured
     admin_token: ""                # Static admin token of at least 24 random characters, for installers; empty: none
+    admin_token_file: ""           # File that contains the admin token, if admin_token is empty; empty: none
     viewer_token: ""               # Static viewer token, for Prometheus; empty: none
+    viewer_token_file: ""          # File that contains the viewer token, if viewer_token is empty; empty: none
     certificates: []               # Roles by certificate common name, such as alice=admin; empty: none
     jwt:                           # JSON Web Tokens from one issuer, such as an OIDC provider
       issuer: ""                   # Exact value of the iss claim; empty: off
@@ -213,7 +215,7 @@ wal:                               # Write-ahead log
   scrub_mib_per_second: 4          # Disk bandwidth for corruption checks, for the log and snapshots each; 0: the default
   scrub_every: 10m                 # Minimum interval between checks of sealed segments and the latest snapshots; 0: the default
   encryption:                      # Encryption at rest with AES-256-GCM
-    enabled: false                 # Encrypt new records and snapshots; requires a key
+    enabled: null                  # Encrypt new records and snapshots; requires a key; null: on if a key is set
     key_file: ""                   # File with one key per line; keep it outside node.data; empty: none
     key: ""                        # Comma-separated keys, which follow those in key_file; empty: none
 

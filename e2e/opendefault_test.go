@@ -7,7 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/internal/testcluster"
-	"github.com/sluice-iot/sluice/internal/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/node"
 )
 
@@ -66,8 +66,8 @@ func TestAnExistingNodeIsNotOpenOnANetworkByDefault(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "the mode is set", func() bool {
-		_, _, err := try(t, "device", "logins", "off", "--api", n.URL())
-		return err == nil
+		_, _, code := try(t, "device", "logins", "off", "--api", n.URL())
+		return code == 0
 	})
 	n.Terminate()
 	if problem := check(mqtt); problem != "" {

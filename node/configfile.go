@@ -117,7 +117,7 @@ func (c *valueChecker) Visit(n ast.Node) ast.Visitor {
 	if !ok {
 		return c
 	}
-	if s.Type() == ast.IntegerType && v.Kind() != reflect.Bool && v.Type() != reflect.TypeFor[time.Duration]() {
+	if s.Type() == ast.IntegerType && v.Kind() != reflect.Bool && v.Kind() != reflect.Pointer && v.Type() != reflect.TypeFor[time.Duration]() {
 		return c // in any notation of YAML
 	}
 	if err := setValue(v.Value, s.GetToken().Value); err != nil {
