@@ -81,10 +81,10 @@ func (m *Mux) welcomed(nc net.Conn) {
 	}
 	if h.purpose == purposeStream {
 		defer release()
-		m.serveStream(nc, h.dialer)
+		m.serveStream(h.conn, h.dialer)
 		return
 	}
-	c := newConn(m, nc, nil, h.dialer, h.cluster)
+	c := newConn(m, h.conn, nil, h.dialer, h.cluster)
 	c.process = h.process
 	registered := m.register(c)
 	release()

@@ -86,20 +86,28 @@ func (m *Mux) newNonce() (nonce [nonceBytes]byte) {
 	if m.cfg.Admit != nil {
 		copy(nonce[:], admissionMark)
 	}
+	if !m.cfg.plain {
+		copy(nonce[len(admissionMark):], encryptionMark)
+	}
 	return nonce
 }
 
-// admit runs last, the final step of the handshake, and then Config.Admit. It refuses a peer without Config.Admit before that step,
-// after which such a peer would use the connection.
-func (m *Mux) admit(c *Contact, theirs [nonceBytes]byte, last func() error) (process uint64, err error) {
-	if m.cfg.Admit == nil {
-		return 0, last()
-	}
-	if !bytes.HasPrefix(theirs[:], []byte(admissionMark)) {
+// admit runs last, the final step of the handshake, then encrypts c.nc, and runs Config.Admit. It refuses a peer without
+// Config.Admit before that step, after which such a peer would use the connection.
+func (m *Mux) admit(c *Contact, h *handshake, last func() error) (process uint64, err error) {
+	if m.cfg.Admit != nil && !bytes.HasPrefix(h.theirs[:], []byte(admissionMark)) {
 		return 0, fmt.Errorf("%w: %s runs a release before 1.0: stop all nodes before you start this release", ErrNotAdmitted, c.Peer)
 	}
 	if err := last(); err != nil {
 		return 0, err
+	}
+	if !m.cfg.plain {
+		if c.nc, err = h.encrypt(c.nc); err != nil {
+			return 0, err
+		}
+	}
+	if m.cfg.Admit == nil {
+		return 0, nil
 	}
 	c.m = m
 	if process, err = m.cfg.Admit(c); err != nil {

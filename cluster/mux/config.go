@@ -103,6 +103,8 @@ type Config struct {
 	SnapshotBytesPerSecond int64
 	// StreamStall ends a stream on which nothing moves, default 30 s.
 	StreamStall time.Duration
+
+	plain bool // lets a test behave like version 1.3, which encrypts only with TLSServer
 }
 
 // secretBytesMin keeps a guessable word from being the cluster's only lock.

@@ -41,10 +41,10 @@
 // and [ErrClosed] that is unknown.
 //
 // What it does not do: it does not retry requests, find addresses (the [Resolver]
-// does) or decide that a node is dead. It does not encrypt unless Config has TLS.
-// Without TLS the handshake authenticates the two ends when they connect, but
-// nothing protects the bytes that follow from somebody who can alter packets in the
-// network. Frame checksums detect accidents, not attackers.
+// does) or decide that a node is dead.
+//
+// Every connection is encrypted with TLS 1.3: by the certificates of Config, or otherwise by keys
+// that follow from the secret. Only a peer of version 1.3 without certificates gets plain text.
 //
 //	m, err := mux.New(logger, reg, mux.Config{Self: "n0.5f3a9c1e", Listen: ":7946", Secret: secret}, resolver)
 //	m.Handle(64, func(from string, group uint32, body []byte, reply func([]byte, error)) { reply(body, nil) })

@@ -52,7 +52,8 @@ type hello struct {
 	target  string
 	cluster string
 	nonce   [nonceBytes]byte
-	process uint64 // from Config.Admit; not part of the message
+	process uint64   // from Config.Admit; not part of the message
+	conn    net.Conn // the connection after the handshake; not part of the message
 }
 
 func (h *hello) encode() []byte {
@@ -178,7 +179,8 @@ func clustersDiffer(a, b string) bool { return a != "" && b != "" && a != b }
 // remote is the other end of a connection, as the handshake has identified it.
 type remote struct {
 	cluster string
-	process uint64 // from Config.Admit
+	process uint64   // from Config.Admit
+	conn    net.Conn // the connection after the handshake
 }
 
 // greet runs the dialer's half on nc.
@@ -209,7 +211,9 @@ func (m *Mux) greet(nc net.Conn, target string, why purpose) (r remote, err erro
 		return r, &RefusedError{Peer: target, Reason: reason}
 	}
 	r.cluster = c.cluster
-	r.process, err = m.admit(&Contact{Peer: target, Dialed: true, nc: nc}, c.nonce, func() error {
+	contact := &Contact{Peer: target, Dialed: true, nc: nc}
+	done := &handshake{dialed: true, secret: secret, first: first, second: second, theirs: c.nonce}
+	r.process, err = m.admit(contact, done, func() error {
 		if err := writeMessage(nc, append([]byte{verdictOK}, prove(secret, "dialer", first, second, binding)...)); err != nil {
 			return err
 		}
@@ -219,6 +223,7 @@ func (m *Mux) greet(nc net.Conn, target string, why purpose) (r remote, err erro
 	if err != nil {
 		return r, fmt.Errorf("handshake with %s: %w", target, err)
 	}
+	r.conn = contact.nc
 	return r, nil
 }
 
@@ -278,10 +283,13 @@ func (m *Mux) welcome(nc net.Conn) (hello, error) {
 		_ = writeMessage(nc, append([]byte{verdictEvicted}, reason...))
 		return h, &RefusedError{Peer: h.dialer, Reason: reason}
 	}
-	h.process, err = m.admit(&Contact{Peer: h.dialer, nc: nc}, h.nonce, func() error { return writeMessage(nc, []byte{verdictOK}) })
+	contact := &Contact{Peer: h.dialer, nc: nc}
+	done := &handshake{secret: m.cfg.Secret, first: first, second: second, theirs: h.nonce}
+	h.process, err = m.admit(contact, done, func() error { return writeMessage(nc, []byte{verdictOK}) })
 	if err != nil {
 		return h, fmt.Errorf("accept handshake from %s: %w", h.dialer, err)
 	}
+	h.conn = contact.nc
 	return h, nil
 }
 
@@ -349,7 +357,7 @@ func (m *Mux) connect(ctx context.Context, addr, target string, why purpose) (nc
 		return nil, r, err
 	}
 	_ = nc.SetDeadline(time.Time{})
-	return nc, r, nil
+	return r.conn, r, nil
 }
 
 func (m *Mux) clientTLS(ctx context.Context, nc net.Conn, target string) (net.Conn, error) {

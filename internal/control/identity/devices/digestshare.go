@@ -41,7 +41,7 @@ var (
 )
 
 // DigestSharer copies password digests from the memory of other nodes, so that the cluster hashes each password once for
-// as long as any node runs. Connections between nodes may be unencrypted. Ephemeral keys keep recorded traffic unreadable
+// as long as any node runs. Connections to nodes of version 1.3 may be unencrypted. Ephemeral keys keep recorded traffic unreadable
 // even if the cluster secret leaks later.
 type DigestSharer struct {
 	logger  *slog.Logger
