@@ -324,6 +324,9 @@ func (n *node) openData(ctx context.Context) (func() error, error) {
 	if n.granting, err = limits.OpenAccess(filepath.Join(dir, limits.AccessFile), n.cfg.access()); err != nil {
 		return n.identity.Close, err
 	}
+	if err := closeToOthers(dir); err != nil {
+		return n.identity.Close, err
+	}
 	n.openAuthority(ctx)
 	if n.tickets, err = tickets.Open(filepath.Join(dir, "tickets"), n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret); err != nil {
 		return n.identity.Close, err

@@ -13,7 +13,7 @@ import (
 
 // OS is the machine's file system.
 type OS struct {
-	// Readable lets other users of the machine read what is made. They may not otherwise.
+	// Readable lets the group of the process read new files. Other users never may.
 	Readable bool
 }
 
@@ -21,14 +21,14 @@ var _ FS = OS{}
 
 func (o OS) fileMode() os.FileMode {
 	if o.Readable {
-		return 0o644
+		return 0o640
 	}
 	return 0o600
 }
 
 func (o OS) dirMode() os.FileMode {
 	if o.Readable {
-		return 0o755
+		return 0o750
 	}
 	return 0o700
 }

@@ -40,10 +40,10 @@ func (s *Store) createFiles(meta raft.SnapshotMeta) (*fileSink, error) {
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
 	temp := filepath.Join(s.dir, meta.ID+tempSuffix)
-	if err := os.MkdirAll(temp, 0o755); err != nil {
+	if err := os.MkdirAll(temp, 0o700); err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
-	file, err := os.Create(filepath.Join(temp, stateFile))
+	file, err := os.OpenFile(filepath.Join(temp, stateFile), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), os.RemoveAll(temp))
 	}

@@ -235,7 +235,7 @@ func (r *restore) path(name string) string { return filepath.Join(r.cmd.Work, na
 
 // open reads the position of an earlier run.
 func (r *restore) open(source string) error {
-	if err := os.MkdirAll(r.cmd.Work, 0o755); err != nil {
+	if err := os.MkdirAll(r.cmd.Work, 0o700); err != nil {
 		return fmt.Errorf("create working directory: %w", err)
 	}
 	r.position = restorePosition{Version: restoreVersion, Source: source, Cluster: r.Cluster}
@@ -321,7 +321,7 @@ func (r *restore) prepare(ctx context.Context, o *archive.Object, before []archi
 	if err := os.RemoveAll(work); err != nil {
 		return has, err
 	}
-	if err := os.Mkdir(work, 0o755); err != nil {
+	if err := os.Mkdir(work, 0o700); err != nil {
 		return has, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
