@@ -82,7 +82,7 @@ func (db *DB) connect(ctx context.Context) (*conn, error) {
 			err = errParameter
 		}
 		if err != nil {
-			return nil, err
+			return nil, withTLSRemedy(err)
 		}
 		db.m.connects.Inc()
 		db.m.connections.Inc()

@@ -106,8 +106,8 @@ func isURL(text string) bool {
 	return strings.HasPrefix(text, "postgres://") || strings.HasPrefix(text, "postgresql://")
 }
 
-// parseURL reads a connection string. Its errors have nothing of the password in them.
-func parseURL(text string) (*pgx.ConnConfig, error) {
+// parseAsWritten reads a connection string with the defaults of libpq. Its errors have nothing of the password in them.
+func parseAsWritten(text string) (*pgx.ConnConfig, error) {
 	if !isURL(text) {
 		if strings.Contains(text, "://") && !strings.Contains(text, "password") {
 			return nil, errURL
