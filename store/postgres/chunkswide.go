@@ -99,7 +99,10 @@ func (db *DB) createWideChunks(ctx context.Context, c *conn, table int, l *table
 			times = times[1:]
 			continue
 		}
-		chunk, _ := l.wideChunk(t, now)
+		chunk, wide := l.wideChunk(t, now)
+		if !wide || max(t-now, now-t) <= shortSpan.Microseconds() {
+			chunk = gap{t, t + 1}.widened(l.Chunk.Microseconds())
+		}
 		if i > 0 {
 			chunk.from = max(chunk.from, r.there[i-1].to)
 		}

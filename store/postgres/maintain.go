@@ -31,6 +31,9 @@ func (db *DB) maintain(now time.Time) {
 		return
 	}
 	db.maintained = now
+	if err := db.revealRows(db.ctx); err != nil && db.ctx.Err() == nil {
+		db.logger.Warn("database maintenance failed, retrying", "err", explain(err), "in", maintainEvery)
+	}
 	var failure error
 	for _, step := range []func(context.Context, time.Time) error{db.expireReadings, db.expireChanges, db.expireMarked, db.expireFuture, db.expireRollups, db.expireSeries} {
 		if err := step(db.ctx, now); err != nil && db.ctx.Err() == nil {

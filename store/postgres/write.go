@@ -95,7 +95,10 @@ func (w *writer) preparePartitions(ctx context.Context) (err error) {
 		ensure = w.db.ensurePartitions
 	}
 	for i := 0; err == nil && i < len(w.requests); i++ {
-		err = ensure(ctx, w.conn, w.requests[i].outline())
+		outline := w.requests[i].outline()
+		if err = ensure(ctx, w.conn, outline); err == nil {
+			err = w.ensureBatchChunks(ctx, outline)
+		}
 	}
 	return err
 }
