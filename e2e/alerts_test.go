@@ -225,7 +225,7 @@ func testOperatorsWordsTakeEffect(t *testing.T) {
 	if err := json.Unmarshal([]byte(succeeds(t, n, "alert", "list", "--json")), &a); err != nil || a.Closed == nil || !a.Normal {
 		t.Errorf("anomaly %+v, error %v, want it closed and normal", a, err)
 	}
-	fails(t, n, `alerts ["0-1-999"] do not exist or closed too long ago`, "alert", "normal", "0-1-999")
+	failsInPart(t, n, `alerts ["0-1-999"] do not exist or closed too long ago`, "alert", "normal", "0-1-999")
 	wants(t, "target", succeeds(t, n, "anomalies", "target"), "1 false alarms")
 	wants(t, "target", succeeds(t, n, "anomalies", "target", "0.2"), "0.2 false alarms")
 	fails(t, n, "0.001", "anomalies", "target", "1e9")

@@ -77,6 +77,15 @@ func fails(t *testing.T, n *devcluster.Node, want string, args ...string) {
 	}
 }
 
+// failsInPart is fails for a command that also prints the number of items that it has changed.
+func failsInPart(t *testing.T, n *devcluster.Node, want string, args ...string) {
+	t.Helper()
+	stdout, stderr, code := try(t, append(args, "--api", "http://"+n.HTTP)...)
+	if code != 1 || !strings.Contains(stdout, ": 0") || !strings.Contains(stderr, want) {
+		t.Errorf("sluice %s: exit code %d, stdout %q, stderr %q, want %q in it", strings.Join(args, " "), code, stdout, stderr, want)
+	}
+}
+
 func TestCommandsOfReadersAndOperators(t *testing.T) {
 	testcluster.Simulate(t, testCommandsOfReadersAndOperators)
 }

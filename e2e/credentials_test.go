@@ -60,7 +60,7 @@ func testDevicesAreRegisteredOnAnyNode(t *testing.T) {
 	succeeds(t, last, "device", "delete", "lamp-2")
 	wants(t, "deleted", succeeds(t, first, "device", "credentials", "lamp-2"), "deleted", "none")
 
-	fails(t, first, "not found: lamp-3", "device", "suspend", "lamp-3")
+	failsInPart(t, first, "not found: lamp-3", "device", "suspend", "lamp-3")
 	fails(t, first, "64 hexadecimal digits", "device", "register", "lamp-3", "--fingerprint", "12")
 	fails(t, first, "not PEM", "device", "register", "lamp-3", "--certificate", secret)
 	fails(t, first, "invalid device id", "device", "register", "a/b", "--token")

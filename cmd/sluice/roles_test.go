@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -139,6 +140,7 @@ type brokerless struct{ api.Cluster }
 
 func (b brokerless) Status(ctx context.Context) (v1.Status, error) {
 	st, err := b.Cluster.Status(ctx)
+	st.FeatureLevel = feature.Minimum // below it, the upgrade check sends no other request
 	for i := range st.Nodes {
 		st.Nodes[i].MQTT = ""
 	}
