@@ -131,9 +131,6 @@ const (
 // openPubsub makes this node's part of the cluster-wide broker; messages come and
 // go when the broker serves.
 func (n *node) openPubsub(epoch uint64) error {
-	if err := n.checkDeviceLogins(); err != nil { // the settings are current, and no client is served yet
-		return err
-	}
 	cfg := pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds()}
 	hub, err := pubsub.New(n.logger, n.registry, cfg, pubsubNet{n.mux, n.meta}, shardSessions{n.router, n.host, n.meta})
 	if err != nil {

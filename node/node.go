@@ -535,6 +535,9 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 	if err := n.backups.Wait(ctx); err != nil { // while the cluster is being restored
 		return nil, err
 	}
+	if err := n.checkDeviceLogins(); err != nil { // the settings are current, and no client is served yet
+		return nil, err
+	}
 	if err := n.beginDeferredHold(ctx); err != nil {
 		return nil, err
 	}

@@ -47,10 +47,10 @@ type id struct {
 
 func (i id) String() string { return string(i.direction) + " " + i.name }
 
-// kind is the kind of the settings that hold the connectors of a direction.
 // SettingsKind returns the name of the kind of settings that defines the connectors of a direction.
 func SettingsKind(d v1.ConnectorDirection) string { return kind(d) }
 
+// kind is the kind of the settings that hold the connectors of a direction.
 func kind(d v1.ConnectorDirection) string { return string(d) + "s" }
 
 // definition is the document of a connector.
