@@ -34,6 +34,9 @@ func texts(list []telemetry.Attribute) map[string]string {
 
 // PutAttributes implements api.Attributes.
 func (b *Backend) PutAttributes(ctx context.Context, put api.AttributesPut) (revision uint64, created bool, err error) {
+	if err := b.checkNotBarred(ctx, put.Device); err != nil {
+		return 0, false, err
+	}
 	p := attributes.Put{Received: clock.Micros(time.Now()), Device: put.Device, Match: attributes.Tags(put.Match), NoneMatch: attributes.Tags(put.NoneMatch)}
 	for k, v := range put.Attributes {
 		p.Attributes = append(p.Attributes, telemetry.Attribute{Key: k, Value: v})

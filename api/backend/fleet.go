@@ -99,30 +99,40 @@ func (t *tally) sum() v1.FleetChange {
 
 // Regroup implements api.Fleet.
 func (b *Backend) Regroup(ctx context.Context, group string, ids []string, member bool) (v1.FleetChange, error) {
+	return b.changeMembers(ctx, group, ids, member, false)
+}
+
+// changeMembers skips the deleted devices that must be registered again, unless readmit is set.
+func (b *Backend) changeMembers(ctx context.Context, group string, ids []string, member, readmit bool) (v1.FleetChange, error) {
 	shards, err := b.fleetShards()
 	if err != nil {
 		return v1.FleetChange{}, err
 	}
-	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Registered: true})
+	found, err := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Registered: true, WithDeleted: !readmit})
 	if err != nil {
 		return v1.FleetChange{}, err
 	}
 	known := make(map[string][]telemetry.Attribute, len(found))
+	barred := map[string]bool{}
 	for _, d := range found {
-		known[d.ID] = d.Attributes
+		if d.Deleted {
+			barred[d.ID] = d.Barred
+		} else {
+			known[d.ID] = d.Attributes
+		}
 	}
 	var t tally
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(changesAtOnce)
 	for _, id := range ids {
 		has, ok := known[id]
-		if !ok && !member {
+		if !ok && !member || barred[id] {
 			t.note(id, lifecycle.Unknown, false)
 			continue
 		}
 		g.Go(func() error {
 			outcome, err := b.regroup(ctx, telemetry.ShardOf(id, shards), id, has, group, member)
-			t.note(id, outcome, !ok)
+			t.note(id, outcome, !ok && outcome != lifecycle.Unknown)
 			return err
 		})
 	}
@@ -149,7 +159,10 @@ func (b *Backend) regroup(ctx context.Context, home telemetry.ShardID, id string
 			return outcome, err
 		}
 		now, err := b.Shards.Attributes(ctx, id)
-		if err != nil && !errors.Is(err, device.ErrNotFound) {
+		if errors.Is(err, device.ErrNotFound) { // it was deleted meanwhile
+			return lifecycle.Unknown, nil
+		}
+		if err != nil {
 			return outcome, err
 		}
 		has = now.Attributes

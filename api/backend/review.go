@@ -51,6 +51,7 @@ func (d declared) review(ctx context.Context, changes []apply.Change) ([]v1.Sett
 	if groups := r.changesOf("group"); len(groups) > 0 {
 		r.reviewScopes(ctx, groups[0].SettingID)
 	}
+	r.reviewDeletedMembers()
 	r.reviewRenamedGroups(ctx)
 	r.reviewRenamedRules(ctx)
 	if len(changes) > 0 {

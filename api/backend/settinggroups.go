@@ -45,13 +45,14 @@ type groupEditor struct {
 	holders map[string][]string           // named owners by group; nil until they are read
 	claimed map[ownership.Holder][]string // sorted devices
 	unowned map[string][]string           // by group, the listed members that the request does not own
+	deleted map[string][]string           // by group, the listed devices that were deleted
 }
 
 func newGroupEditor(b *Backend, req *v1.ApplyRequest) *groupEditor {
 	return &groupEditor{
 		Backend: b, request: req, stored: map[string]groupSpec{}, groupsOf: map[string][]string{}, matches: map[string][]string{},
 		joins: map[string][]string{}, leaves: map[string][]string{}, claimed: map[ownership.Holder][]string{}, unowned: map[string][]string{},
-		reported: map[string]string{}, digests: map[string]string{},
+		reported: map[string]string{}, digests: map[string]string{}, deleted: map[string][]string{},
 	}
 }
 
@@ -159,7 +160,11 @@ func (g *groupEditor) set(ctx context.Context, name string, spec groupSpec) erro
 	}
 	members := slices.Concat(spec.Devices, matches)
 	slices.Sort(members)
-	return g.assign(ctx, name, slices.Compact(members), g.request.TakeOver)
+	members, err = g.omitDeleted(ctx, name, slices.Compact(members))
+	if err != nil {
+		return err
+	}
+	return g.assign(ctx, name, members, g.request.TakeOver)
 }
 
 // remove takes the members of the request's owner out of a group. A deletion by name takes all.
@@ -249,7 +254,7 @@ func (g *groupEditor) move(ctx context.Context, name string, ids []string, membe
 		if err := g.advance(ctx); err != nil {
 			return err
 		}
-		if _, err := g.Regroup(ctx, name, batch, member); err != nil {
+		if _, err := g.changeMembers(ctx, name, batch, member, g.request.Confirm); err != nil {
 			return fmt.Errorf("change the members of group %s: %w", name, err)
 		}
 	}

@@ -34,6 +34,9 @@ type Device struct {
 	Monitored *anomalies.Period `json:",omitempty"`
 	// Position is set if the query has Sort; see DeviceOrder.Position.
 	Position string `json:",omitempty"`
+	// Deleted marks a result of DeviceQuery.WithDeleted, which has only the ID. It is Barred if it had credentials.
+	Deleted bool `json:",omitempty"`
+	Barred  bool `json:",omitempty"`
 }
 
 // Latest is the latest reading of a sensor by event time.
@@ -91,6 +94,8 @@ type DeviceQuery struct {
 	// WithoutLogins omits the IDs that are no devices, and Without those in a sorted list. Earlier versions overlook both.
 	WithoutLogins bool     `json:",omitempty"`
 	Without       []string `json:",omitempty"`
+	// WithDeleted adds those of IDs that were deleted and have not returned. Earlier versions overlook it.
+	WithDeleted bool `json:",omitempty"`
 	// Deleted asks for those that were deleted with their data: the response is a list of [telemetry.Deletion].
 	Deleted bool `json:",omitempty"`
 }
@@ -197,6 +202,8 @@ func (d devices) appendSelected(out []Device, lock sync.Locker, ids []string, q 
 		for _, id := range part {
 			if x.find(id) && sel.has(x) {
 				out = append(out, d.describe(x, q))
+			} else if q.WithDeleted && (&fleet{s: d.state}).Deleted(id) {
+				out = append(out, Device{ID: id, Deleted: true, Barred: d.credentials.Deleted(id)})
 			}
 		}
 		lock.Unlock()
