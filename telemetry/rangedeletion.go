@@ -10,6 +10,8 @@ type RangeDeletion struct {
 	Index    uint64 `json:"index"`    // of the deleting entry in the shard's log
 	At       int64  `json:"at"`       // by the shard's clock
 	Received int64  `json:"received"` // rows that were received later are corrections, and stay
+	// Attribute is set if the deletion includes the attribute of the sensor's name, which has copies of its texts.
+	Attribute bool `json:"attribute,omitempty"`
 }
 
 // Covers reports whether a row of the device is deleted. name is its stored name, see Key.

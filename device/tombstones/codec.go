@@ -40,10 +40,26 @@ func ReadList(r *wire.Reader) (list telemetry.RangeDeletions) {
 	return list
 }
 
-// View is that of a device.Component.
-func (s *Set) View(sync.Locker, uint32) (device.View, uint64) { return view(maps.Clone(s.byDevice)), 1 }
+// VersionAttributes is the version of the snapshot part that says which deletions include an attribute. It is written only
+// if one does.
+const VersionAttributes = 2
 
-type view map[string]telemetry.RangeDeletions
+// View is that of a device.Component.
+func (s *Set) View(sync.Locker, uint32) (device.View, uint64) {
+	v := view{byDevice: maps.Clone(s.byDevice), version: 1}
+	for _, list := range v.byDevice {
+		if slices.ContainsFunc(list, func(d telemetry.RangeDeletion) bool { return d.Attribute }) {
+			v.version = VersionAttributes
+			break
+		}
+	}
+	return v, v.version
+}
+
+type view struct {
+	byDevice map[string]telemetry.RangeDeletions
+	version  uint64
+}
 
 // Release implements device.View.
 func (view) Release() {}
@@ -51,17 +67,25 @@ func (view) Release() {}
 // Write implements device.View.
 func (v view) Write(w device.Writer) error {
 	var b []byte
-	for _, id := range slices.Sorted(maps.Keys(v)) {
-		b = AppendList(b, v[id])
+	for _, id := range slices.Sorted(maps.Keys(v.byDevice)) {
+		list := v.byDevice[id]
+		b = AppendList(b, list)
+		for i := 0; v.version >= VersionAttributes && i < len(list); i++ {
+			b = wire.AppendBool(b, list[i].Attribute)
+		}
 	}
 	return w.Section(b)
 }
 
 // Restore is that of a device.Component.
-func (s *Set) Restore(_ uint64, r device.Reader) error {
+func (s *Set) Restore(version uint64, r device.Reader) error {
 	return r.Section("range deletions", func(in *wire.Reader) error {
 		for in.Len() > 0 && in.Err() == nil {
-			if list := ReadList(in); len(list) > 0 {
+			list := ReadList(in)
+			for i := 0; version >= VersionAttributes && i < len(list); i++ {
+				list[i].Attribute = in.Bool()
+			}
+			if len(list) > 0 {
 				s.put(list[0].Device, list)
 			}
 		}

@@ -77,6 +77,9 @@ func (s *Set) CheckLimits(d *telemetry.RangeDeletion) error {
 
 // Add records a deletion in place of those that it contains.
 func (s *Set) Add(d telemetry.RangeDeletion) {
+	for _, old := range s.byDevice[d.Device] { // a store may not have followed the old one yet
+		d.Attribute = d.Attribute || old.Attribute && contains(&d, &old)
+	}
 	list := slices.Concat(s.byDevice[d.Device], telemetry.RangeDeletions{d})
 	kept := slices.DeleteFunc(list[:len(list)-1], func(old telemetry.RangeDeletion) bool { return contains(&d, &old) })
 	s.put(d.Device, append(kept, d))

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/device/shadow"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/device/tombstones"
 	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/hold"
@@ -125,7 +126,7 @@ func newState(cfg *Config) *state {
 		{Handover, "handover", 1, s.handover},
 		{timelinesKind, "timelines", 1, s.timelines},
 		{states.Kind, "states", 1, s.readings.States},
-		{rangesKind, "range deletions", 1, ranges{s.readings.Tombstones, s}},
+		{rangesKind, "range deletions", tombstones.VersionAttributes, ranges{s.readings.Tombstones, s}},
 		{feed.Kind, "feed", 1, s.feed},
 		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
 		{budgetKind, "memory budget", quotasVersion, budget{shared, s}},

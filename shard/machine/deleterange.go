@@ -21,6 +21,8 @@ const rangesKind device.Kind = 27
 const (
 	opDeleteRange = 1
 	opEraseRange  = 2
+	// opEraseAttribute is opEraseRange of a deletion with Attribute.
+	opEraseAttribute = 3
 )
 
 // CheckRange returns a device.ErrInvalid unless the sensor and the times of a deletion are valid.
@@ -53,11 +55,17 @@ func ReadDeletedRange(response []byte) (d telemetry.RangeDeletion, earlier []tel
 	for range r.Count(1) {
 		earlier = append(earlier, telemetry.ShardID(r.Uint()))
 	}
+	d.Attribute = r.Len() > 0 && r.Bool()
 	return d, earlier, r.Err()
 }
 
 // EraseRange is the request that copies a complete record to a shard that had the device before a resize. It may be repeated.
-func EraseRange(d *telemetry.RangeDeletion) []byte { return rangeRequest(opEraseRange, d) }
+func EraseRange(d *telemetry.RangeDeletion) []byte {
+	if d.Attribute {
+		return tombstones.Append(append(device.Request(rangesKind, feature.Version14), opEraseAttribute), d)
+	}
+	return rangeRequest(opEraseRange, d)
+}
 
 func rangeRequest(op byte, d *telemetry.RangeDeletion) []byte {
 	return tombstones.Append(append(device.Request(rangesKind, feature.RangeDeletions), op), d)
@@ -85,6 +93,10 @@ type ranges struct {
 func (c ranges) Apply(at device.At, request []byte) (response []byte, err error) {
 	r := wire.NewReader(request)
 	op, d, previous := r.Byte(), tombstones.Read(r), readPrevious(r)
+	if op == opEraseAttribute && !replaysWithoutAttributeDeletion(at.Level) {
+		op = opEraseRange
+		d.Attribute = true
+	}
 	if r.Err() != nil || op != opDeleteRange && op != opEraseRange {
 		return nil, fmt.Errorf("decode range deletion: %w", device.ErrInvalid)
 	}
@@ -110,13 +122,36 @@ func (c ranges) delete(at device.At, d *telemetry.RangeDeletion, previous *store
 		return nil, err
 	}
 	c.s.rules.DeleteRange(dev, d)
+	if !replaysWithoutAttributeDeletion(at.Level) {
+		d.Attribute = c.deleteAttribute(at, dev, d, previous)
+	}
 	c.s.readings.DeleteRange(dev, d, previous)
 	earlier := EarlierShards(d.Device, c.s.handover.count, c.s.handover.earlier)
 	b := wire.AppendUint(tombstones.Append(nil, d), uint64(len(earlier)))
 	for _, id := range earlier {
 		b = wire.AppendUint(b, uint64(id))
 	}
+	if d.Attribute {
+		b = wire.AppendBool(b, true)
+	}
 	return b, nil
+}
+
+// deleteAttribute removes the copies of a sensor's texts from the attributes, and reports whether the store may have such
+// copies too. Only operators set the attributes of the fleet, so these are never copies.
+func (c ranges) deleteAttribute(at device.At, dev uint32, d *telemetry.RangeDeletion, previous *store.Point) bool {
+	if strings.HasPrefix(d.Sensor, telemetry.FleetPrefix) {
+		return false
+	}
+	before := int64(math.MinInt64)
+	if previous != nil {
+		before = previous.Time
+	}
+	exists := c.s.attributes.DeleteRange(at, dev, d, before, c.Of(d.Device))
+	for _, x := range c.s.readings.States.Of(dev) {
+		exists = exists || x.Name == d.Sensor
+	}
+	return exists
 }
 
 // Due implements device.Component.

@@ -30,6 +30,8 @@ func replaysWithoutForgetting(level uint32) bool { return level < feature.Versio
 
 func replaysWithoutCheckpoints(level uint32) bool { return level < feature.FastSnapshots }
 
+func replaysWithoutAttributeDeletion(level uint32) bool { return level < feature.Version14 }
+
 // convertEarlierState precedes a rise of the level.
 func (m *Machine) convertEarlierState(next uint32) {
 	if replaysWithoutAttributeHistory(m.level) && !replaysWithoutAttributeHistory(next) {

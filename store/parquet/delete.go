@@ -237,7 +237,7 @@ func (s *Store) mentions(ctx context.Context, f *segmentFile, x *erasure) (bool,
 			return err == nil, err
 		}
 	}
-	if len(x.gone) == 0 {
+	if len(x.gone) == 0 && !x.takesAttributes() {
 		return false, nil
 	}
 	t, err := d.parts(f)
@@ -344,7 +344,7 @@ func (x *erasure) forSegment(seg *store.Segment) *erasure {
 	out := &erasure{gone: x.gone, ranges: map[string]telemetry.RangeDeletions{}, upTo: x.upTo}
 	for device, list := range x.ranges {
 		for _, d := range list {
-			if seg.From < d.Index && d.From <= seg.MaxTime && seg.MinTime < d.To {
+			if seg.From < d.Index && (d.Attribute || d.From <= seg.MaxTime && seg.MinTime < d.To) {
 				out.ranges[device] = append(out.ranges[device], d)
 			}
 		}
@@ -357,6 +357,9 @@ func (x *erasure) extra(b *telemetry.Batch) {
 	b.Updates = slices.DeleteFunc(b.Updates, func(u telemetry.DeviceUpdate) bool {
 		return x.takes(u.Device, b.To, math.MaxInt64) || x.roller != nil && x.roller.emptied[u.Device]
 	})
+	for i := range b.Updates {
+		x.takeAttributes(&b.Updates[i], b.To)
+	}
 	b.Anomalies = slices.DeleteFunc(b.Anomalies, func(a telemetry.Anomaly) bool { return x.takes(a.Device, b.To, math.MaxInt64) })
 }
 

@@ -3,6 +3,7 @@ package parquet
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -31,4 +32,24 @@ func (s *Store) DeleteRanges(ctx context.Context, shard telemetry.ShardID, list 
 		s.log.Info("rows of deleted time ranges removed", "shard", shard, "ranges", len(list), "rows", rows, "dur", time.Since(began))
 	}
 	return err
+}
+
+// takesAttributes reports whether one of the range deletions includes an attribute.
+func (x *erasure) takesAttributes() bool {
+	for _, list := range x.ranges {
+		if slices.ContainsFunc(list, func(d telemetry.RangeDeletion) bool { return d.Attribute }) {
+			return true
+		}
+	}
+	return false
+}
+
+// takeAttributes removes deleted attributes from the state of a device in the flush that ended at an entry. That state has no
+// times, so every flush before the deletion loses the attribute. The remaining rows still have their texts.
+func (x *erasure) takeAttributes(u *telemetry.DeviceUpdate, to uint64) {
+	for _, d := range x.ranges[u.Device] {
+		if d.Attribute && to <= d.Index {
+			u.Attributes = slices.DeleteFunc(slices.Clone(u.Attributes), func(a telemetry.Attribute) bool { return a.Key == d.Sensor })
+		}
+	}
 }

@@ -67,3 +67,23 @@ func TestPageWithOnlyTheLongestKeyIsFoundByItsSensor(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletedTextLeavesTheAttributesInFiles(t *testing.T) {
+	s := newStore(t)
+	attributes := []telemetry.Attribute{{Key: "card", Value: "04A1"}, {Key: "site", Value: "north"}}
+	b := &telemetry.Batch{
+		Shard: 1, To: 1, Devices: []string{"pump"}, Sensors: []string{"rpm"}, Rows: []telemetry.Row{{Time: t0, Received: t0, Value: 1}},
+		Updates: []telemetry.DeviceUpdate{{Device: "box", Attributes: attributes}, {Device: "pump", Attributes: attributes}},
+	}
+	if _, err := s.Write(t.Context(), b); err != nil {
+		t.Fatal(err)
+	}
+	d := telemetry.RangeDeletion{Device: "box", Sensor: "card", From: 0, To: 1, Index: 1, Attribute: true}
+	if err := s.DeleteRanges(t.Context(), 1, []telemetry.RangeDeletion{d}); err != nil {
+		t.Fatal(err)
+	}
+	b.Updates[0].Attributes = attributes[1:]
+	if got := s.Segments(1)[0]; got.Digest != Digest(b) {
+		t.Errorf("the file has digest %v, want that of %+v", got.Digest, b.Updates)
+	}
+}

@@ -47,6 +47,11 @@ func (db *DB) deleteRange(ctx context.Context, d telemetry.RangeDeletion, materi
 	if err := db.eachSpan(ctx, rows, periodOf(d), rows.delete); err != nil {
 		return err
 	}
+	if d.Attribute {
+		if err := db.deleteChanges(ctx, &d); err != nil {
+			return fmt.Errorf("device_changes: %w", err)
+		}
+	}
 	rows.table = "telemetry"
 	err := db.eachSpan(ctx, rows, periodOf(d), func(ctx context.Context, c *conn, cluster string, span *gap) error {
 		if len(materialised) > 0 && c.timescale >= releaseSkipInvalidation {
