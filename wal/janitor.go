@@ -31,11 +31,14 @@ const (
 type janitor struct {
 	l       *Log
 	wake    chan struct{}
-	pressed atomic.Bool // disk is short, see Log.Press
-	mu      sync.Mutex  // one maintenance at a time
+	purges  chan chan error // see Group.Purge
+	pressed atomic.Bool     // disk is short, see Log.Press
+	mu      sync.Mutex      // one maintenance at a time
 }
 
-func newJanitor(l *Log) *janitor { return &janitor{l: l, wake: make(chan struct{}, 1)} }
+func newJanitor(l *Log) *janitor {
+	return &janitor{l: l, wake: make(chan struct{}, 1), purges: make(chan chan error)}
+}
 
 func (j *janitor) kick() {
 	select {
@@ -59,6 +62,9 @@ func (j *janitor) run() {
 				due.Reset(floorDelay)
 				waiting = true
 			}
+			continue
+		case done := <-j.purges:
+			done <- j.purge()
 			continue
 		case <-due.C:
 			waiting = false

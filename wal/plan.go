@@ -29,6 +29,11 @@ func (l *Log) add(req *request) (finished bool, err error) {
 		if s, floor := l.view(req.g), req.g.floor.Load(); floor > s.floor {
 			l.addRecord(req.g, record{typ: typePrefix, index: s.asked, body: floorBody(floor)})
 		}
+	case opRotate:
+		if err := l.awaitSegments(1, reserveSegments); err != nil {
+			return true, err
+		}
+		return true, l.rotate()
 	case opRemove:
 		l.addRecord(req.g, record{typ: typeRemove})
 	}

@@ -49,6 +49,9 @@ type preparer struct {
 	awaited int        // how many the writer waits for
 	full    bool
 	stopped bool
+
+	cleanFrom  uint64 // files of lower sequences are deleted instead of reused, see purge
+	discarding bool   // a file that has left reuse still exists
 }
 
 func newPreparer(l *Log, id [16]byte, next uint64, ready []*segment) *preparer {
@@ -195,11 +198,16 @@ func (p *preparer) step() (more bool, err error) {
 	surplus := len(p.ready) + len(p.reuse) - p.want - p.l.cfg.SpareSegments
 	if len(p.reuse) > 0 {
 		old = p.nextOld()
-		if old.bytes != size || surplus > 0 || headroom < 0 && !short || old.rotten.Load() {
+		if old.bytes != size || surplus > 0 || headroom < 0 && !short || p.unusable(old) {
 			p.reuse, p.begun = removeSegment(p.reuse, old), nil
+			p.discarding = true
 			p.mu.Unlock()
 			p.fileBytes -= old.bytes
-			return true, p.discard(old)
+			if err := p.discard(old); err != nil {
+				return true, err
+			}
+			p.discarded()
+			return true, nil
 		}
 	}
 	if old == nil && headroom < size && !p.full {
@@ -254,7 +262,7 @@ func (p *preparer) nextOld() *segment {
 		return p.begun
 	}
 	for _, s := range p.reuse {
-		if s.rotten.Load() {
+		if p.unusable(s) {
 			return s // to be deleted
 		}
 	}

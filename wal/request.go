@@ -11,6 +11,7 @@ const (
 	opFloor  // persist Group.floor
 	opRemove // forget the group
 	opMove   // relocate entries
+	opRotate // begin the next segment
 	opTick   // nothing: wakes the writer
 )
 
