@@ -250,6 +250,9 @@ func (p *works) get(path string) (answer string) {
 	return answer
 }
 
+// logCopies matches the locations of a deletion that each new replica adds until it has purged its log.
+var logCopies = regexp.MustCompile(`,"copies":\[[^]]*\]`)
+
 // known is the answers to all questions, by their paths.
 func (p *works) known() map[string]string {
 	testenv.Eventually(p.T, "the nodes have looked through their files for deleted devices", func() bool {
@@ -271,7 +274,7 @@ func (p *works) known() map[string]string {
 	}
 	out := map[string]string{}
 	for _, path := range paths {
-		got := p.get(path)
+		got := logCopies.ReplaceAllString(p.get(path), "")
 		if out[path] = passing.ReplaceAllString(got, ""); !strings.HasPrefix(got, "HTTP 200") || empty.MatchString(got) {
 			p.Errorf("%s tells nothing: %s", path, got)
 		}

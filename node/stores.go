@@ -68,7 +68,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 			return stores{}, err
 		}
 		return stores{
-			Stores: shard.Stores{Shared: access.database}, kind: agreement.InDatabase, name: "postgres", limits: inForce,
+			Stores: shard.Stores{Shared: access.database, Unreached: unreachedRows(&cfg, id, sys, true)}, kind: agreement.InDatabase, name: "postgres", limits: inForce,
 			database: access.database.DB, tier: access, close: access.closeDatabase,
 		}, nil
 	}
@@ -91,7 +91,7 @@ func openStores(logger *slog.Logger, reg prometheus.Registerer, cfg Config, id *
 		return stores{}, err
 	}
 	local := repair.New(logger, files, fail)
-	return stores{Stores: shard.Stores{Local: local}, name: "parquet", limits: inForce, files: local, hold: hold, tier: access, close: files.Close}, nil
+	return stores{Stores: shard.Stores{Local: local, Unreached: unreachedRows(&cfg, id, sys, false)}, name: "parquet", limits: inForce, files: local, hold: hold, tier: access, close: files.Close}, nil
 }
 
 // Migrate prepares the database of a configuration, as the owner of its tables.

@@ -88,6 +88,7 @@ func (h *Host) status(s *Shard, digest bool) rpc.ReplicaStatus {
 	if st.Deleted = s.machine.LatestDeletion(); st.Deleted > 0 {
 		now := h.follower.State(s.id)
 		st.Followed, st.Kept = now.Followed, now.Trouble
+		st.Purged = s.purged()
 		st.Unerased = s.machine.Tier().FirstUnerased()
 	}
 	return st

@@ -98,6 +98,8 @@ type Replica struct {
 type Stores struct {
 	Local  LocalStore
 	Shared SharedStore
+	// Unreached describes the places that may have rows, but that no deletion reaches. It may be nil, and may read the disk.
+	Unreached func() []string
 }
 
 // LocalStore is a store that every replica writes and reads for itself.
@@ -288,6 +290,7 @@ func (h *Host) Run(ctx context.Context, peers Peers) {
 	defer loops.Wait()
 	loops.Go(func() { h.groups.Run(ctx) })
 	loops.Go(func() { h.follower.Run(ctx) })
+	loops.Go(func() { h.keepPurging(ctx) })
 	loops.Go(func() { raftgroup.Every(ctx, balanceEvery, func(time.Time) { h.balance(ctx) }) }) // a transfer may wait for seconds
 	loops.Go(func() { raftgroup.Every(ctx, membersEvery, func(time.Time) { h.tendMembers(ctx, peers) }) })
 	loops.Go(func() { raftgroup.Every(ctx, compareEvery, func(time.Time) { h.compareMembers(ctx, peers) }) })

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -237,3 +238,7 @@ func TestReplicaThatBeginsAnewKeepsItsVoteWhereverItStops(t *testing.T) {
 		}
 	}
 }
+
+func (*memoryLog) Retained() (first, last uint64) { return 0, 0 }
+
+func (*memoryLog) Purge(context.Context) error { return nil }

@@ -37,6 +37,9 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 		for _, s := range h.all() {
 			out = append(out, h.status(s.Shard, method == rpc.Digests))
 		}
+		if unreached := h.deps.Stores.Unreached; unreached != nil && len(out) > 0 {
+			out[0].Unreached = unreached()
+		}
 		return json.Marshal(out)
 	case rpc.Member:
 		return json.Marshal(h.member(rpc.ShardOfGroup(group), len(body) > 0 && body[0] == 1))

@@ -43,6 +43,10 @@ type Log interface {
 	BytesSince(index uint64) int64
 	// Floor is the latest value of SetFloor that is on disk.
 	Floor() uint64
+	// Retained is the range of entries that can be read; 0, 0 if there are none.
+	Retained() (first, last uint64)
+	// Purge removes deleted entries of all groups from the node's files. It blocks until that is durable.
+	Purge(context.Context) error
 	// Remove deletes the group from the log.
 	Remove() error
 	// Keyring encrypts the snapshots. It is nil if the node has no keys.
@@ -139,6 +143,7 @@ type Shard struct {
 	done sync.WaitGroup
 
 	fellBack fellBack
+	purge    purgeState
 }
 
 type proposal struct {
@@ -264,6 +269,9 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace
 	s.fsm.restored = func(index uint64) {
 		s.snapIndex.Store(index)
+		if s.fsm.started.Load() { // a leader's snapshot may have deleted data
+			s.purge.replaced.Store(true)
+		}
 		s.flush.Wake() // a snapshot may bring ranges that are decided already
 	}
 	s.fsm.applied = func(term uint64, events []anomalies.Event, effects session.Effects) {
@@ -295,6 +303,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.positions.load(s.log, s.replayTo)
 	s.dir = cfg.snapshots
 	s.loadAhead()
+	s.loadPurged()
 	spec := deps.spec
 	spec.Incarnation, spec.Bootstrap, spec.Logger = cfg.incarnation, cfg.bootstrap, logger
 	spec.Raft, spec.FSM, spec.Log, spec.Applied = raftConfig(s.limits), s.fsm, s.log, s.fsm.index.Load

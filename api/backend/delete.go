@@ -89,6 +89,7 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]v1.Dele
 		return nil, err
 	}
 	inBucket := b.bucketCheck(ctx, views)
+	unreached := unreachedCopies(views)
 	var out []v1.Deletion
 	places := map[string]int{} // a device may have been in several shards
 	for id := range telemetry.ShardID(len(st.Table)) {
@@ -110,6 +111,7 @@ func (b *Backend) Deletions(ctx context.Context, q api.DeletionQuery) ([]v1.Dele
 			if inBucket(id, &d) {
 				left = append(left, "bucket")
 			}
+			out[i].Copies = union(out[i].Copies, logCopies(st, views, id, d.Index), unreached)
 			for _, where := range left {
 				if !slices.Contains(out[i].Left, where) {
 					out[i].Left = append(out[i].Left, where)
@@ -152,6 +154,27 @@ func (b *Backend) left(st *meta.State, views map[string][]rpc.ReplicaStatus, id 
 		left = append(left, fmt.Sprintf("database: shard %d has no leader", id))
 	}
 	return left
+}
+
+// logCopies names the nodes whose log or snapshots may have data that an entry of a shard has deleted.
+func logCopies(st *meta.State, views map[string][]rpc.ReplicaStatus, id telemetry.ShardID, index uint64) (copies []string) {
+	for _, node := range st.Table[id].Replicas {
+		purged := slices.ContainsFunc(views[st.Nodes[node].Peer()], func(r rpc.ReplicaStatus) bool { return r.Shard == id && r.Purged >= index })
+		if !purged {
+			copies = append(copies, "log and snapshots on "+string(node))
+		}
+	}
+	return copies
+}
+
+// unreachedCopies lists the places that no deletion reaches.
+func unreachedCopies(views map[string][]rpc.ReplicaStatus) (copies []string) {
+	for _, view := range views {
+		for i := range view {
+			copies = append(copies, view[i].Unreached...)
+		}
+	}
+	return union(copies)
 }
 
 // bucketCheck returns a function that reports whether tiered objects may still have rows of a deleted device.

@@ -51,6 +51,10 @@ type ReplicaStatus struct {
 	Deleted, Followed uint64 `json:",omitempty"`
 	Kept              string `json:",omitempty"`
 	Unerased          uint64 `json:",omitempty"` // see tier.Catalog.FirstUnerased
+	// Purged is the latest deletion whose data has left the log and the snapshots of this replica.
+	Purged uint64 `json:",omitempty"`
+	// Unreached is shard.Stores.Unreached of the node. Only its first replica has it.
+	Unreached []string `json:",omitempty"`
 	// Unclaimed is set while a leader has not compared its log with the database, so that Lost may be incomplete.
 	Unclaimed bool `json:",omitempty"`
 }

@@ -30,8 +30,8 @@ type deleteCmd struct {
 func (deleteCmd) Help() string {
 	return `Deleting a device removes its credentials and session, and removes it from all lists. With --data,
 its readings, anomalies, attributes and quarantined messages disappear from queries immediately
-and are purged from files and the database in the background; sluice device deleted shows where
-rows remain. Archived copies are deleted only with store.local_retention.
+and are purged from the store, the log and snapshots in the background; sluice device deleted shows
+where data remains. Archived copies are deleted only with store.local_retention.
 
 A device that keeps publishing without credentials reappears as a new device.
 
@@ -101,7 +101,7 @@ func (c *deleteCmd) delete(ctx context.Context, cl *client.Client, ids []string)
 	err := g.Wait()
 	p.Stop()
 	if err == nil && c.Data {
-		fmt.Fprintln(output.Stdout, "the data no longer appears in queries; sluice device deleted shows where rows remain")
+		fmt.Fprintln(output.Stdout, "the data no longer appears in queries; sluice device deleted shows where it remains")
 	}
 	return err
 }
@@ -126,11 +126,11 @@ regularly alongside your backups, so that you can delete them again:
 // Run implements kong.
 func (c *deletedCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
-		t := output.NewTable(output.Stdout, "DEVICE", "DELETED", "ROWS LEFT IN")
+		t := output.NewTable(output.Stdout, "DEVICE", "DELETED", "DATA LEFT IN")
 		return listing.PrintTable(t, c.JSON, c.Limit, cl.Deletions(ctx, c.ID), func(d *v1.Deletion) []string {
 			left := "nothing"
-			if len(d.Left) > 0 {
-				left = strings.Join(d.Left, ", ")
+			if places := slices.Concat(d.Left, d.Copies); len(places) > 0 {
+				left = strings.Join(places, ", ")
 			}
 			return []string{d.Device, d.Deleted.String(), output.Printable(left)}
 		})
