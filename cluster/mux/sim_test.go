@@ -65,8 +65,8 @@ func (n *simNet) dial(from string) func(context.Context, string) (net.Conn, erro
 		}
 		here, there := net.Pipe()
 		select {
-		case l.conns <- &simConn{there, n, to, from}:
-			return &simConn{here, n, from, to}, nil
+		case l.conns <- &simConn{Conn: there, n: n, from: to, to: from}:
+			return &simConn{Conn: here, n: n, from: from, to: to}, nil
 		case <-l.done:
 			return nil, errors.New("connection refused")
 		case <-ctx.Done():
@@ -79,11 +79,20 @@ type simConn struct {
 	net.Conn
 	n        *simNet
 	from, to string
+
+	unsent []byte // written during a cut; TCP retransmits it before anything else
 }
 
 func (c *simConn) Write(p []byte) (int, error) {
 	if c.n.isCut(c.from, c.to) {
-		return len(p), nil // into the socket buffer, and never out of it
+		c.unsent = append(c.unsent, p...)
+		return len(p), nil
+	}
+	if unsent := c.unsent; len(unsent) > 0 {
+		c.unsent = nil
+		if _, err := c.Conn.Write(unsent); err != nil {
+			return 0, err
+		}
 	}
 	return c.Conn.Write(p)
 }
