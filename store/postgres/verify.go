@@ -30,6 +30,7 @@ func parseURL(text string) (*pgx.ConnConfig, error) {
 	}
 	separator := " "
 	if isURL(text) {
+		text = strings.TrimRight(text, "?&")
 		separator = "?"
 		if p, _ := cut(text); strings.Contains(p.rest, "?") {
 			separator = "&"
