@@ -39,6 +39,14 @@ func (r *request) outline() *telemetry.Batch {
 	return r.batch
 }
 
+// size returns the number of rows and changes.
+func (r *request) size() int {
+	if r.window != nil {
+		return r.window.Runs.Size()
+	}
+	return len(r.batch.Rows) + len(r.batch.Changes)
+}
+
 // While parts are written, the node may search its log for refused rows, and another window may hold the lock for a new
 // chunk. Both take longer than the usual limits, which apply again before the watermark is locked.
 const setWindowLimits = "set local lock_timeout = %d; set local idle_in_transaction_session_timeout = %d"

@@ -94,9 +94,13 @@ func (w *writer) preparePartitions(ctx context.Context) (err error) {
 	if partitioned {
 		ensure = w.db.ensurePartitions
 	}
+	size := 0
+	for _, r := range w.requests {
+		size += r.size()
+	}
 	for i := 0; err == nil && i < len(w.requests); i++ {
 		outline := w.requests[i].outline()
-		if err = ensure(ctx, w.conn, outline); err == nil {
+		if err = ensure(ctx, w.conn, outline); err == nil && size >= batchRowsMin { // fewer rows never form a batch
 			err = w.ensureBatchChunks(ctx, outline)
 		}
 	}

@@ -81,3 +81,11 @@ func (list Runs) After(index uint64) Runs {
 func (list Runs) Covers(index uint64) bool {
 	return len(list) > 0 && list[0].From < index && index <= list[len(list)-1].To
 }
+
+// Size returns the number of rows and changes.
+func (list Runs) Size() (n int) {
+	for _, run := range list {
+		n += run.weight
+	}
+	return n
+}
