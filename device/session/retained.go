@@ -128,4 +128,3 @@ type Place struct {
 
 // Done reports whether everything has been read.
 func (c *Cursor) Done() bool { return c.Begun && len(c.Rest) == 0 }
-
