@@ -74,3 +74,26 @@ func TestAnExistingNodeIsNotOpenOnANetworkByDefault(t *testing.T) {
 		t.Errorf("after sluice device logins off: %s", problem)
 	}
 }
+
+func TestTheRestoreOfAnOpenClusterAsksForADecision(t *testing.T) {
+	one := func(o *devcluster.Options) { o.Nodes = 1 }
+	backups := newRepository(t)
+	backups.run(t, testcluster.Start(t, withShards(1), one).Nodes()[0], "create")
+
+	n := standby(t, func(o *devcluster.Options) {
+		o.Nodes = 1
+		o.Environ = append(o.Environ, "SLUICE_MQTT_AUTH_WEBHOOK_URL=http://127.0.0.1:1/unused")
+	}).Nodes()[0]
+	backups.refuses(t, n, "restart the nodes with cluster.init_closed", "restore", "--replicas", "1")
+
+	n.Terminate()
+	n.Cmd = append(n.Cmd, "--set", "cluster.init_closed=false")
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the node answers", func() bool {
+		_, _, code := try(t, "cluster", "security", "--api", n.URL())
+		return code == 0
+	})
+	backups.run(t, n, "restore", "--replicas", "1")
+}

@@ -14,8 +14,8 @@ func (n *node) openBackups() {
 		Self: n.identity.Peer(), Dir: filepath.Join(n.cfg.Node.Data, "restore"), Meta: n.meta, Mux: n.mux, Nodes: n.nodes, Shards: n.host, Leader: n.router.Leader,
 		Firmware: n.updates.files, FirmwareInBucket: n.updates.bucket != nil, Authority: n.authority,
 		Version: n.version, Founders: n.operator().Founders, Ready: n.ready, Settings: n.settings,
-		IsolatedNode: n.cfg.Cluster.Isolated,
-		Closed:       n.operator().RequiredSettings(), Now: func() int64 { return n.sys.clock.Micros(time.Now()) },
+		IsolatedNode: n.cfg.Cluster.Isolated, CheckSettings: n.cfg.checkRestoredLogins,
+		Closed: n.operator().RequiredSettings(), Now: func() int64 { return n.sys.clock.Micros(time.Now()) },
 	}
 	if n.stores.files != nil {
 		deps.Files = n.stores.files.Store

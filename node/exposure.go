@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth"
 	"github.com/sluice-iot/sluice/auth/token"
 	"github.com/sluice-iot/sluice/cluster"
@@ -206,6 +207,16 @@ func (n *node) checkDeviceLogins() error {
 		n.logger.Warn("cannot record that device logins are set, so the next start reads the log twice", "err", err)
 	}
 	return nil
+}
+
+// checkRestoredLogins refuses a backup with which checkDeviceLogins would end the node.
+func (c *Config) checkRestoredLogins(settings transfer.Settings) error {
+	reason := c.devicesNeedLogin()
+	if reason == "" || settings[devices.Settings][devices.Settings] != "" {
+		return nil
+	}
+	return fmt.Errorf("%s, but the cluster of the backup admitted devices without credentials: restart the nodes with cluster.init_closed "+
+		"set to false to keep it open, or to true to close it, and run the restore again", reason)
 }
 
 // logFirstSteps tells the operator of a new node how to get into a cluster that begins closed.

@@ -294,6 +294,9 @@ func (s *Service) finish(ctx context.Context, q *transfer.Finish, r *record) (no
 	settings := maps.Collect(maps.All(q.Settings))
 	r.addMeanings(settings)
 	notes = slices.Concat(notes, s.addHold(settings, r), s.keepClosed(settings))
+	if err := s.CheckSettings(settings); err != nil {
+		return nil, conflict("%v", err)
+	}
 	if err := s.replaceSettings(ctx, settings); err != nil {
 		return nil, err
 	}

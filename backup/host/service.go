@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sluice-iot/sluice/api"
+	"github.com/sluice-iot/sluice/api/transfer"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
 	"github.com/sluice-iot/sluice/cluster"
@@ -43,6 +44,8 @@ type Deps struct {
 
 	// Closed has the settings that a restore must have, because the node is configured to begin closed. It may be nil.
 	Closed map[string]meta.Documents
+	// CheckSettings returns an error if the node would refuse to run with the settings of a backup.
+	CheckSettings func(transfer.Settings) error
 	// IsolatedNode says that the node is configured as part of an isolated copy.
 	IsolatedNode bool
 	// Now is the clock that stamps the log, in microseconds. nil is the system's.
