@@ -80,6 +80,13 @@ func (s *Server) watchMessages(ctx context.Context, p *params) (v1.MessageList, 
 	if err := p.err(); err != nil {
 		return v1.MessageList{}, err
 	}
+	if q.Retained { // every shard sends a page of payloads
+		release, err := s.acquireRead(ctx)
+		if err != nil {
+			return v1.MessageList{}, err
+		}
+		defer release()
+	}
 	list, position, err := s.backend.Messages.WatchMessages(ctx, q)
 	list.Messages = notNil(list.Messages)
 	list.Next = sealCursor(cursorMessages, q.Filter, position)
