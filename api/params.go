@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"math"
 	"net/url"
 	"strconv"
@@ -22,6 +23,7 @@ type params struct {
 	header   func(name string) string
 	query    url.Values
 	problems []string
+	starting bool // a parameter cannot be checked before the node has joined its cluster
 }
 
 // Resolve fills params when huma is the caller.
@@ -54,10 +56,13 @@ func (p *params) problem(format string, args ...any) {
 
 // err is nil or one problem that lists all.
 func (p *params) err() error {
-	if len(p.problems) == 0 {
-		return nil
+	switch {
+	case len(p.problems) > 0:
+		return invalid("%s", strings.Join(p.problems, "; "))
+	case p.starting:
+		return &UnavailableError{Reason: "this node has not joined its cluster yet"}
 	}
-	return invalid("%s", strings.Join(p.problems, "; "))
+	return nil
 }
 
 func (p *params) limit(most int) int {
@@ -85,8 +90,11 @@ func (s *Server) afterWrite(p *params) []telemetry.Write {
 	if token == "" {
 		return nil
 	}
-	writes, err := telemetry.ParseWriteToken(s.backend.Cluster.ClusterID(), token)
-	if err != nil {
+	cluster := s.backend.Cluster.ClusterID()
+	writes, err := telemetry.ParseWriteToken(cluster, token)
+	if cluster == "" && errors.Is(err, telemetry.ErrOtherCluster) {
+		p.starting = true
+	} else if err != nil {
 		p.problem("after_write: %v", err)
 	}
 	return writes

@@ -39,3 +39,15 @@ func TestQueriesIncludeTheWriteTheyName(t *testing.T) {
 		t.Errorf("a token for nothing: %s", bad.body)
 	}
 }
+
+// unjoined is a node that has lost its disk.
+type unjoined struct{ api.Cluster }
+
+func (unjoined) ClusterID() string { return "" }
+
+func TestANodeWithoutAClusterDoesNotRejectAWriteToken(t *testing.T) {
+	n := start(t, api.Config{}, func(b *api.Backend) { b.Cluster = unjoined{b.Cluster} })
+	token := telemetry.WriteToken("c1", []telemetry.Write{{Shard: 0, Index: 1}})
+	wantProblem(t, n.get("/api/v1/devices?after_write="+token), 503, "not joined")
+	wantProblem(t, n.get("/api/v1/devices?after_write=nonsense"), 400, "invalid write token")
+}
