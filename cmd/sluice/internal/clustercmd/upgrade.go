@@ -18,7 +18,7 @@ import (
 
 type clusterUpgradeCmd struct {
 	Finish upgradeFinishCmd `cmd:"" role:"admin" default:"withargs" help:"Raise the feature level once all nodes run the new release (default). This cannot be undone."`
-	Check  upgradeCheckCmd  `cmd:"" role:"viewer" help:"List the settings and agents that an upgrade to this release affects, and fail if it must not begin."`
+	Check  upgradeCheckCmd  `cmd:"" role:"admin" help:"List the settings and agents that an upgrade to this release affects, and fail if it must not begin."`
 	Status upgradeStatusCmd `cmd:"" role:"viewer" help:"Show each node's release and the features that require finishing the upgrade."`
 	Nodes  upgradeNodesCmd  `cmd:"" role:"admin" help:"Restart the nodes one at a time with a newer release or the previous one."`
 }

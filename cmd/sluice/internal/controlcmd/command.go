@@ -48,7 +48,7 @@ type commandSendCmd struct {
 	ContentType string         `placeholder:"TYPE" help:"Content type of the payload; default: application/json for JSON, otherwise text/plain or application/octet-stream."`
 	Name        string         `help:"Command name, shown in lists and events. Without a payload, the device receives {\"name\":NAME}."`
 	ID          string         `name:"id" help:"Idempotency key: repeating an id does not create a second command; default: generated."`
-	Timeout     *time.Duration `placeholder:"DURATION" help:"Time until the command expires, at most 30d; default: 1h, or 5m for a write to a machine. It stays queued for an offline device until then."`
+	Timeout     *time.Duration `placeholder:"DURATION" help:"Time until the command expires, at most 30d; default: 1h, or 5m for a write to a machine. It stays queued until then."`
 	AtMostOnce  bool           `help:"Do not redeliver the command if the connection drops before the device acknowledges it."`
 	commandWait
 }
