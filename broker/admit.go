@@ -28,6 +28,9 @@ func (c *conn) enqueue(p *publish) verdict {
 	}
 	c.armDeadlineLocked(p.at)
 	if c.in.waiting.n == 0 && !c.in.submitting && !c.b.draining.Load() && c.mayAdmitLocked(p) {
+		if p.isPersistent() { // it waits for its number
+			c.reserveTime(p)
+		}
 		c.admitLocked(p)
 		c.mu.Unlock()
 		if !p.answerOnly {
@@ -35,9 +38,11 @@ func (c *conn) enqueue(p *publish) verdict {
 		}
 		return handled
 	}
+	c.reserveTime(p)
 	c.in.pushWaiting(p)
 	total := c.b.waitBytes.Add(p.bytes)
 	for !c.life.isClosing() && c.in.waiting.n > 0 && (c.b.draining.Load() || c.in.waitingBytes > c.b.cfg.WaitBytesMax || total > c.b.cfg.WaitBytesTotal) {
+		c.watchDepartureLocked()
 		c.changed.Wait()
 		total = c.b.waitBytes.Load()
 	}
@@ -47,6 +52,13 @@ func (c *conn) enqueue(p *publish) verdict {
 		return refuse
 	}
 	return handled
+}
+
+// reserveTime keeps a wait from changing the time of messages without a timestamp.
+func (c *conn) reserveTime(p *publish) {
+	if reserve := c.b.cfg.ReserveTime; reserve != nil && !p.forwardOnly && !p.answerOnly {
+		p.Reserved = reserve(p.Received)
+	}
 }
 
 // receiveMaximum returns 0 for clients before MQTT 5, which do not know it.

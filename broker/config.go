@@ -103,6 +103,8 @@ type Config struct {
 	// Version is that of the program, for $SYS.
 	Version string
 
+	// ReserveTime returns telemetry.Publish.Reserved for a time of receipt. It may be nil, and does not block.
+	ReserveTime func(received int64) int64
 	// Full reports whether telemetry is refused because no node has room for it; nil: never. It
 	// does not block.
 	Full func() bool

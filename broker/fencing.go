@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -82,13 +83,6 @@ func (b *Broker) guard(ctx context.Context, c *conn, serve func(context.Context)
 	return err
 }
 
-// replace ends a connection whose client has connected again. If the client has closed it, its last packets are still read.
-func (c *conn) replace() {
-	if c.sender == nil || !c.peerClosed() {
-		c.fail(packets.ErrSessionTakenOver)
-	}
-}
-
 // admitOvertaken serves a closed connection whose CONNECT is older than the client's latest one. Its readings are stored,
 // and nothing else takes effect. It returns with the gate locked, as for any admitted connection.
 func (b *Broker) admitOvertaken(c *conn) bool {
@@ -125,13 +119,13 @@ func (b *Broker) Missed(m pubsub.Missed) {
 	go func() {
 		defer b.running.Done()
 		matching := b.subs.matchAny(m.Topics)
-		missed := func(v *subscriber) bool {
-			if v.sub.QoS == 0 || v.sub.QoS == bellQoS {
-				return false
-			}
-			return m.All || matching[v] || m.Telemetry && session.MatchesTelemetry(v.sub.Filter)
-		}
 		for s := range sessions {
+			missed := func(v *subscriber) bool {
+				if v.sub.QoS == 0 || v.sub.QoS == bellQoS {
+					return false
+				}
+				return m.All || matching[v] || m.Telemetry && session.MatchesTelemetry(v.sub.Filter) && !s.conn.echoes(v.sub.Filter)
+			}
 			s.mu.Lock()
 			if !s.durable && s.conn != nil && slices.ContainsFunc(s.subs, missed) {
 				s.conn.fail(codeMissed)
@@ -139,6 +133,17 @@ func (b *Broker) Missed(m pubsub.Missed) {
 			s.mu.Unlock()
 		}
 	}()
+}
+
+// echoes reports whether the only telemetry under a filter is that of the client itself, which does not pass another node.
+func (c *conn) echoes(filter string) bool {
+	levels := strings.SplitN(filter, "/", 3)
+	if len(levels) < 2 || levels[1] != c.client || strings.ContainsAny(c.client, "+#") || levels[0] == "$share" {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.in.rate != nil // it has sent telemetry
 }
 
 // matchAny returns the subscriptions, shared or not, that match any of the topics.

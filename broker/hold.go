@@ -12,7 +12,7 @@ const holdLook = 2 * time.Second
 
 // holdLocked reports whether p has to wait for room, and sees to it that it is looked at again.
 func (c *conn) holdLocked(p *publish) bool {
-	if c.life.isFinishing() || c.version >= 5 || p.answerOnly || p.forwardOnly || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
+	if c.isLeavingLocked() || c.version >= 5 || p.answerOnly || p.forwardOnly || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
 		return false
 	}
 	c.waitLocked(holdLook)

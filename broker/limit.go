@@ -126,7 +126,9 @@ func (c *conn) throttle(p *publish) {
 	}
 	c.b.metrics.refused.WithLabelValues("throttled", what).Inc()
 	if wait {
-		c.pause(min(d, limitWaitMax))
+		if !c.peerClosed() { // otherwise its will would wait for all unread packets
+			c.pause(min(d, limitWaitMax))
+		}
 		return
 	}
 	p.refuse(packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: fmt.Sprintf("too many publishes from this %s, try again in %d ms", what, d.Milliseconds()+1)})

@@ -85,7 +85,7 @@ func (p *publish) chargeLimits() (wait time.Duration) {
 // limitedLocked reports whether p has to wait for a limit, and arranges for another attempt. The last publishes of a client
 // that has gone pass, because nobody would send them again.
 func (c *conn) limitedLocked(p *publish) bool {
-	if c.life.isFinishing() || p.repeated {
+	if c.isLeavingLocked() || p.repeated {
 		return false
 	}
 	wait := min(p.chargeLimits(), limitLook)

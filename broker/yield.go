@@ -62,6 +62,7 @@ type sendRate struct {
 	drain     time.Duration // from then until nothing was in flight, after the last turn
 	held      time.Duration // when a publish was last kept waiting, see waitLocked
 	flight    int64
+	latest    atomic.Int64 // see telemetry.Publish.Latest
 }
 
 func (c *conn) rateLocked() *sendRate {
@@ -170,7 +171,7 @@ func (b *Broker) askPeers(now time.Duration) {
 // yieldsLocked reports whether telemetry has to wait for the sake of quiet clients, and arranges for another attempt.
 func (c *conn) yieldsLocked(p *publish) bool {
 	r, b := c.in.rate, c.b
-	if r == nil || p.answerOnly || p.forwardOnly || p.hasBudget || c.life.isFinishing() || b.cfg.BusyShare >= 1 {
+	if r == nil || p.answerOnly || p.forwardOnly || p.hasBudget || c.isLeavingLocked() || b.cfg.BusyShare >= 1 {
 		return false
 	}
 	now := p.at.Sub(b.started) // spares most publishes a look at the clock
@@ -220,6 +221,7 @@ func (c *conn) sentLocked(p *publish) {
 		y.quietUntil.Store(int64(now + quietFor))
 	}
 	r.flight += p.bytes
+	p.Latest = &r.latest
 }
 
 // answeredLocked takes note of the result of telemetry.

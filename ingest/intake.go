@@ -24,6 +24,15 @@ func NewIntake(noRoom func() string, rec *trace.Recorder) *Intake {
 	return &Intake{noRoom: noRoom, trace: rec}
 }
 
+// ReserveTime implements broker.Config.ReserveTime.
+func (i *Intake) ReserveTime(received int64) int64 {
+	p := i.pipeline.Load()
+	if p == nil {
+		return 0
+	}
+	return p.stamper.Reserve(received)
+}
+
 // Open lets publishes through. Until then they have no known outcome.
 func (i *Intake) Open(p *Pipeline) { i.pipeline.Store(p) }
 

@@ -643,6 +643,7 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.Tap = n.tap
 	cfg.Unfinished = n.mqttUnfinished
 	cfg.Restraints = n.restraints
+	cfg.ReserveTime = n.intake.ReserveTime
 	cfg.Blocked = n.clientBlocked
 	cfg.PeerContention = n.peerContention
 	if n.shared != nil {

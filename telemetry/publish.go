@@ -1,6 +1,9 @@
 package telemetry
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Publish is one MQTT PUBLISH on a telemetry topic, or one line of an HTTP
 // request, on its way into the log. The receiver of a Publish owns Payload
@@ -46,6 +49,13 @@ type Publish struct {
 	// Time is when another system stored the payload, in microseconds; 0 is none. Messages without a timestamp get
 	// consecutive microseconds from there, instead of the receive time.
 	Time int64
+
+	// Reserved is a unique time of receipt for a publish that may wait before it is stored, in microseconds; 0 is none. Messages
+	// without a timestamp get it.
+	Reserved int64
+
+	// Latest, unless nil, is the last time that a message of this connection without a timestamp has got. The next one is later.
+	Latest *atomic.Int64
 
 	// TraceParent is the trace context that the publisher has sent (W3C), unchecked; "" is none.
 	TraceParent string

@@ -22,7 +22,7 @@ func (s *Stamper) mark(pub *telemetry.Publish, msgs []telemetry.Message) {
 		msgs[i].Readings = append(msgs[i].Readings, msgs[i].Marked...)
 	}
 	if !strings.HasPrefix(pub.Client, telemetry.ImportClientPrefix) {
-		s.placeUptimes(msgs)
+		s.placeUptimes(pub, msgs)
 	}
 }
 
@@ -31,7 +31,7 @@ const lookBackMax = 24 * 3600 * 1_000_000
 
 // placeUptimes replaces times since boot. A device's last message in the publish gets the receive time, and earlier ones
 // keep their distance from it. The length of a reboot between two messages is unknown, so only their order is kept.
-func (s *Stamper) placeUptimes(msgs []telemetry.Message) {
+func (s *Stamper) placeUptimes(pub *telemetry.Publish, msgs []telemetry.Message) {
 	type anchor struct{ uptime, time int64 }
 	following := map[string]anchor{}
 	for i := len(msgs) - 1; i >= 0; i-- {
@@ -42,7 +42,7 @@ func (s *Stamper) placeUptimes(msgs []telemetry.Message) {
 		uptime := m.Time
 		switch next, ok := following[m.Device]; {
 		case !ok:
-			m.Received = s.tick(m.Received)
+			m.Received = s.timeOf(pub, m.Received)
 			m.Time = m.Received
 		case next.uptime < uptime || next.time-(next.uptime-uptime) < m.Received-lookBackMax:
 			m.Time = next.time - 1

@@ -56,7 +56,7 @@ func (s *Stamper) identify(pub *telemetry.Publish, msgs []telemetry.Message) {
 		} else if m.NoTime && !m.ClockUnset {
 			// Only their time distinguishes such messages, so two that were received in
 			// the same microsecond must get different ones.
-			m.Received = s.tick(m.Received)
+			m.Received = s.timeOf(pub, m.Received)
 			m.Time = m.Received
 		}
 		overHTTP := pub.Topic == ""
@@ -68,17 +68,35 @@ func (s *Stamper) identify(pub *telemetry.Publish, msgs []telemetry.Message) {
 	}
 }
 
+// Reserve returns a value for telemetry.Publish.Reserved.
+func (s *Stamper) Reserve(received int64) int64 { return s.tick(received) }
+
+// timeOf returns the time of a message that has none. It keeps the order of the message's connection.
+func (s *Stamper) timeOf(pub *telemetry.Publish, received int64) int64 {
+	if pub.Reserved != 0 {
+		received = pub.Reserved
+	} else {
+		received = s.tick(received)
+	}
+	if pub.Latest == nil {
+		return received
+	}
+	return advance(pub.Latest, received)
+}
+
 // tick returns a time for a message that has none, and a different one for each: the time of
 // its receipt, or the microsecond after the last one that was given. If the clock was put back by
 // more than tickMax, the times go back with it.
-func (s *Stamper) tick(received int64) int64 {
+func (s *Stamper) tick(received int64) int64 { return advance(&s.clock, received) }
+
+func advance(clock *atomic.Int64, received int64) int64 {
 	for {
-		last := s.clock.Load()
+		last := clock.Load()
 		next := max(received, last+1)
 		if next-received > tickMax {
 			next = received
 		}
-		if s.clock.CompareAndSwap(last, next) {
+		if clock.CompareAndSwap(last, next) {
 			return next
 		}
 	}
