@@ -91,7 +91,7 @@ func TestEdgeAlertsOfflineAndOnce(t *testing.T) {
 
 	local = subscribe(s.MQTT)
 	for _, a := range []v1.Anomaly{raised[0], raised[2]} {
-		succeeds(t, n, "alert", "ack", a.ID)
+		stdoutOf(t, n, "alert", "ack", a.ID)
 		succeeds(t, n, "alert", "normal", a.ID)
 		if got := local(); !got.Normal || got.Closed == nil || got.Cause != a.Cause {
 			t.Errorf("after %s was marked as normal, the agent published %+v", a.ID, got)

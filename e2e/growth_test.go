@@ -86,7 +86,7 @@ func TestCommandsSayWhatIsMissingWithoutAQuorum(t *testing.T) {
 		"device show d1":               "nodes n1 and n2 are unreachable",
 		"device attributes set d1 a=b": "nodes n1 and n2 are unreachable",
 		"device list":                  "24 of 24 shards have no leader (0, 1, 2, 3, 4, ...): nodes n1 and n2 are unreachable",
-		"anomalies":                    "nodes n1 and n2 are unreachable",
+		"alert list":                   "nodes n1 and n2 are unreachable",
 		"quarantine list":              "nodes n1 and n2 are unreachable",
 		"nodes evict n2":               "nothing was changed: the cluster has no quorum: 1 of 3 voting nodes are reachable, no response from n1, n2",
 		"drain n2":                     "the cluster has no quorum",

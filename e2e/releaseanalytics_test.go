@@ -26,7 +26,7 @@ func makeAnalytics(t *testing.T, n *devcluster.Node) {
 		t.Fatalf("anomalies of the rule: %q", rows)
 	}
 	id, _, _ := strings.Cut(rows[1], `"`)
-	succeeds(t, n, "alert", "ack", id)
+	stdoutOf(t, n, "alert", "ack", id)
 	wants(t, "dashboard", shadowHTTP(t, n, "PUT", "/api/v1/dashboards/sites", `{"panels":[{"title":"Chill","promql":"chill","period":"24h"}]}`), "HTTP 20")
 }
 
