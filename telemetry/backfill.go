@@ -29,12 +29,15 @@ func parseBackfill(raw []byte) Backfill {
 	return Live
 }
 
-// UptimeMax is 1973-01-01, three years of uptime. An earlier time in a live message counts from the device's boot.
+// UptimeMax is 1973-01-01, three years of uptime. An earlier time counts from the device's boot.
 const UptimeMax = 94_694_400 * 1_000_000
+
+// UnsetClockMax is 2000-01-01. An earlier time in a live message comes from a clock that was never set, or from a counter of milliseconds.
+const UnsetClockMax = 946_684_800 * 1_000_000
 
 // HasUptime reports whether the message comes from a live device whose clock is not set.
 func (m *Message) HasUptime() bool {
-	return m.Time < UptimeMax && m.Received >= clockBegin && !m.NoTime && m.Backfill == Live && m.Reason == ""
+	return m.Time < UnsetClockMax && m.Received >= clockBegin && !m.NoTime && m.Backfill == Live && m.Reason == ""
 }
 
 // localUptime reads the time of a live device that counts from 1970 in a zone east of Greenwich, and so before the epoch.

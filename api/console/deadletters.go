@@ -63,7 +63,7 @@ func (d *draftReading) message(device string) ([]byte, error) {
 	if d.Status != telemetry.StatusGood {
 		m["quality"] = map[string]telemetry.Status{d.Sensor: d.Status}
 	}
-	if at < telemetry.UptimeMax { // keep the time as entered
+	if at < telemetry.UnsetClockMax { // keep the time as entered
 		m["backfill"] = true
 	}
 	return json.Marshal(m)

@@ -47,7 +47,7 @@ func (j *clocklessJoiner) next(buf []byte) ([]byte, int, error) {
 		if j.count == telemetry.MessagesMax || len(j.array)+len(own)+len(",]") > j.bytesMax {
 			array, first := j.take()
 			j.add(own, number, note)
-			j.tally.warn(number, "too many messages with a timestamp before 1973: those from this line on are placed separately and may overlap earlier ones")
+			j.tally.warn(number, "too many messages with a timestamp before 2000: those from this line on are placed separately and may overlap earlier ones")
 			return append(buf, array...), first, nil
 		}
 		j.add(own, number, note)
@@ -86,9 +86,9 @@ func hasUptime(payload []byte, now int64) (note string, ok bool) {
 }
 
 // mayHaveUptime keeps ordinary messages from being parsed twice. It rules out timestamps that are texts without a year
-// in the 1900s, or numbers with nine or more whole digits, which exceed telemetry.UptimeMax.
+// in the 1900s, or numbers with ten or more whole digits, which as seconds exceed telemetry.UnsetClockMax.
 func mayHaveUptime(payload []byte) bool {
-	const digitsMax = 8
+	const digitsMax = 9
 	_, value, found := bytes.Cut(payload, []byte(`mestamp"`)) // the search is faster with a rare first byte
 	if !found || payload[0] != '{' {
 		return false

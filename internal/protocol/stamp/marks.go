@@ -50,7 +50,7 @@ func (s *Stamper) placeUptimes(pub *telemetry.Publish, msgs []telemetry.Message)
 			m.Time = next.time - max(next.uptime-uptime, 1)
 		}
 		m.NoTime, m.ClockUnset = true, true
-		m.Note = cmp.Or(m.Note, `timestamp is before 1973, so the receive time is used: add "backfill": true if it is correct`)
+		m.Note = cmp.Or(m.Note, `timestamp is before 2000, so the receive time is used: add "backfill": true if it is correct`)
 		following[m.Device] = anchor{uptime, m.Time}
 	}
 }

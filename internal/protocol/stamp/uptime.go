@@ -27,7 +27,7 @@ type uptime struct{ timestamp, received int64 }
 
 // follow turns the timestamp of a message into an uptime if it continues one.
 func (u *uptimes) follow(m *telemetry.Message) {
-	isUptime := m.HasUptime()
+	isUptime := m.HasUptime() && m.Time < telemetry.UptimeMax
 	if !isUptime && (!u.used.Load() || m.NoTime || m.Backfill != telemetry.Live || max(m.Time-m.Received, m.Received-m.Time) < uptimeSlack) {
 		return
 	}

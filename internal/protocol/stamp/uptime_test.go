@@ -23,7 +23,7 @@ func TestMillisecondsSinceBootStayWithoutAClock(t *testing.T) {
 	if m := send("d", backlog, now); m.ClockUnset || m.Time != backlog {
 		t.Errorf("a real time has become %d", m.Time)
 	}
-	if m := send("other", longAgo, now); m.ClockUnset || m.Time != longAgo {
-		t.Errorf("the history of another device has become %d", m.Time)
+	if m := send("other", longAgo, now); !m.ClockUnset || m.Time < now {
+		t.Errorf("a counter that this node has not followed has the time %d", m.Time)
 	}
 }
