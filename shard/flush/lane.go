@@ -355,6 +355,7 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 	switch l.lane {
 	case telemetry.LaneLate:
 		f.node.metrics.late.Add(float64(len(b.Rows)))
+		f.node.pace.weigh(time.Now(), f.node.cfg.Interval)
 		f.node.pace.late(len(b.Rows), took, f.node.cfg.Interval)
 		f.node.pace.rest(ctx, min(took, f.node.cfg.GapAfter)) // a longer write has waited for a lock
 	case telemetry.LaneBacklog:
@@ -363,6 +364,7 @@ func (f *Flusher) write(ctx context.Context, l *lane, r span, complete func(*tel
 		f.node.stagger.wrote(time.Now(), f.node.cfg.Interval, f.id, len(b.Rows)+len(b.Changes))
 		if len(b.Rows) > 0 {
 			f.node.pace.wrote(time.Now())
+			f.node.pace.liveRows.Add(int64(len(b.Rows)))
 		}
 	}
 	return repeats + known, nil

@@ -42,6 +42,10 @@ type pace struct {
 	rows   atomic.Int64              // of the next late batch, about; 0: lateRowsMin
 	took   atomic.Int64              // time.Duration of the last late batch
 	resume atomic.Pointer[time.Time] // end of the latest suspension, or nil
+
+	liveRows atomic.Int64 // since weighed
+	weighed  atomic.Int64 // in Unix nanoseconds
+	light    atomic.Bool  // live rows leave the database nearly idle
 }
 
 // begins counts a live batch; the function it returns ends it.
@@ -52,6 +56,17 @@ func (p *pace) begins() (ends func()) {
 
 // wrote notes that live rows flow.
 func (p *pace) wrote(now time.Time) { p.liveAt.Store(&now) }
+
+// weigh follows a late batch. Live rows are light if an interval has fewer than the smallest late batch.
+func (p *pace) weigh(now time.Time, interval time.Duration) {
+	since := now.Sub(time.Unix(0, p.weighed.Load()))
+	if since < interval {
+		return
+	}
+	p.weighed.Store(now.UnixNano())
+	rows := p.liveRows.Swap(0)
+	p.light.Store(since <= liveFlow+calmMax*interval && float64(rows) < lateRowsMin*float64(since)/float64(interval))
+}
 
 // flows reports whether live rows flow.
 func (p *pace) flows(now time.Time) bool {
@@ -85,6 +100,9 @@ func (p *pace) lateRows(now time.Time) int {
 func (p *pace) late(rows int, took, interval time.Duration) {
 	p.took.Store(int64(took))
 	most := min(lateTakesMax, interval/beatShare)
+	if p.light.Load() { // it still ends before the next beat, see untilCalm
+		most = interval / 2
+	}
 	was := max(p.rows.Load(), lateRowsMin)
 	switch {
 	case took > most:
@@ -133,7 +151,7 @@ func (p *pace) untilCalm(now time.Time, interval time.Duration) time.Duration {
 
 // rest keeps the node's late lanes waiting after a batch while live rows flow.
 func (p *pace) rest(ctx context.Context, took time.Duration) {
-	if !p.applies(time.Now()) {
+	if !p.applies(time.Now()) || p.light.Load() {
 		return
 	}
 	select {

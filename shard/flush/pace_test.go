@@ -89,6 +89,23 @@ func TestLateBatchesBecomeAsSmallAsTheyMust(t *testing.T) {
 	}
 }
 
+func TestLateBatchesGetTheTimeThatFewLiveRowsLeave(t *testing.T) {
+	for live, want := range map[int64]int{1: lateRowsMax, 10 * lateRowsMin: lateRowsMin} {
+		var p pace
+		now := time.Now()
+		for range 20 {
+			now = now.Add(time.Second)
+			p.wrote(now)
+			p.liveRows.Add(live)
+			p.weigh(now, time.Second)
+			p.late(p.lateRows(now), 200*time.Millisecond, time.Second)
+		}
+		if got := p.lateRows(now); got != want {
+			t.Errorf("beside %d live rows a second: %d rows, want %d", live, got, want)
+		}
+	}
+}
+
 // delayedStore is a database in which every transaction takes the same time.
 type delayedStore struct {
 	SharedStore
