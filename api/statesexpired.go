@@ -45,6 +45,7 @@ func (h *stateHistory) expired(ctx context.Context, q store.Query) (points []sto
 	reader.Readings.Sensors = scan.Sensors{Names: []string{q.Sensor}}
 	reader.Readings.Rollups = true
 	reader.Readings.Pieces = true
+	reader.Readings.MainlyRollups = true
 	reader.Slices = func(slice *scan.Slice) error {
 		if !slices.ContainsFunc(slice.Series, func(s scan.Series) bool { return len(s.Summaries) > 0 }) {
 			return errEnoughReadings

@@ -152,6 +152,19 @@ func BenchmarkVariedTexts(b *testing.B) {
 	}
 }
 
+func TestScanForRollupsReadsNoVariedTexts(t *testing.T) {
+	s := storeWith(t, presses(0, 1, 20_000, 1<<40))
+	r := &scan.Request{Devices: []string{"press-0"}, From: t0, To: math.MaxInt64, Include: telemetry.QualityText, Rollups: true, MainlyRollups: true}
+	series := 0
+	err := scanned(s, nil).Scan(t.Context(), r, func(slice *scan.Slice) error {
+		series += len(slice.Series)
+		return nil
+	})
+	if err != nil || series > 10 {
+		t.Errorf("got %d series, %v; want only the numbers", series, err)
+	}
+}
+
 func TestScanHoldsOnlyAWindowOfVariedTexts(t *testing.T) {
 	testenv.Long(t)
 	const messages = 5 * windowRows // the names of a plan are freed once

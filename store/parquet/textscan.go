@@ -40,7 +40,7 @@ func (sc *pageScanner) wantedTextGroups(f *segmentFile) map[int][]int {
 	var groups map[int][]int
 	for gi := range f.groups {
 		g := &f.groups[gi]
-		if sc.request.Include&telemetry.QualityText == 0 || !g.hasOnlyVariedTexts() {
+		if sc.request.Include&telemetry.QualityText == 0 || sc.request.MainlyRollups || !g.hasOnlyVariedTexts() {
 			continue
 		}
 		device, found := slices.BinarySearch(sc.request.Devices, g.pages[0].minDevice)

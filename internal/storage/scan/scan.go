@@ -28,6 +28,8 @@ type Request struct {
 	Rollups bool
 	// Pieces adds Summary.Detail to rollups, and the rollups of the marked readings in Include.
 	Pieces bool
+	// MainlyRollups lets a store omit stored readings that are expensive to read.
+	MainlyRollups bool
 	// Buckets, unless nil, lets a store replace good numbers by summaries that each lie within one bucket. It returns
 	// the bucket that contains a time.
 	Buckets func(time int64) (start, end int64)

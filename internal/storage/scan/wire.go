@@ -9,6 +9,9 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// flagMainlyRollups follows the two bits of appendFlags.
+const flagMainlyRollups = 4
+
 // AppendOptions encodes a request without its Devices and Buckets.
 func (r *Request) AppendOptions(b []byte) []byte {
 	for _, list := range [][]string{r.Sensors.Names, r.Sensors.Prefixes} {
@@ -19,6 +22,9 @@ func (r *Request) AppendOptions(b []byte) []byte {
 	}
 	b = wire.AppendInt(wire.AppendInt(b, r.From), r.To)
 	b = appendFlags(wire.AppendBool(append(b, byte(r.Include)), r.Details), r.Rollups, r.Pieces)
+	if r.MainlyRollups {
+		b[len(b)-1] |= flagMainlyRollups
+	}
 	return wire.AppendUint(b, uint64(r.Memory))
 }
 
@@ -32,7 +38,8 @@ func (r *Request) ReadOptions(in *wire.Reader) {
 	r.From, r.To = in.Int(), in.Int()
 	r.Include = telemetry.Quality(in.Byte())
 	r.Details = in.Bool()
-	r.Rollups, r.Pieces = readFlags(in)
+	flags := in.Byte()
+	r.Rollups, r.Pieces, r.MainlyRollups = flags&1 != 0, flags&2 != 0, flags&flagMainlyRollups != 0
 	r.Memory = int(in.Uint())
 }
 
