@@ -41,7 +41,7 @@ func (c *conn) enqueue(p *publish) verdict {
 	c.reserveTime(p)
 	c.in.pushWaiting(p)
 	total := c.b.waitBytes.Add(p.bytes)
-	for !c.life.isClosing() && c.in.waiting.n > 0 && (c.b.draining.Load() || c.in.waitingBytes > c.b.cfg.WaitBytesMax || total > c.b.cfg.WaitBytesTotal) {
+	for !c.life.isClosing() && c.in.waiting.n > 0 && (c.b.draining.Load() || c.in.waitingBytes > c.waitBytesMaxLocked(total) || total > c.b.cfg.WaitBytesTotal) {
 		c.watchDepartureLocked()
 		c.changed.Wait()
 		total = c.b.waitBytes.Load()
@@ -52,6 +52,18 @@ func (c *conn) enqueue(p *publish) verdict {
 		return refuse
 	}
 	return handled
+}
+
+// restrainedBytesMax is about 14,000 small publishes.
+const restrainedBytesMax = 8 << 20
+
+// waitBytesMaxLocked lets a connection that may wait for long be read further, so that its pings are answered and its messages get
+// their true times. Half of the room of all connections stays for the others.
+func (c *conn) waitBytesMaxLocked(total int64) int64 {
+	if c.in.restrained && total <= c.b.cfg.WaitBytesTotal/2 {
+		return max(restrainedBytesMax, c.b.cfg.WaitBytesMax)
+	}
+	return c.b.cfg.WaitBytesMax
 }
 
 // reserveTime keeps a wait from changing the time of messages without a timestamp.
@@ -81,6 +93,7 @@ func (c *conn) mayAdmitLocked(p *publish) bool {
 
 // admitLocked makes p active. The caller submits it, unless it is answerOnly.
 func (c *conn) admitLocked(p *publish) {
+	c.in.restrained = false
 	c.in.pushActive(p)
 	c.b.unanswered.Add(1)
 	if p.answerOnly {

@@ -53,6 +53,7 @@ type Broker struct {
 	metrics                     *metrics
 	poller                      *poll.Poller // nil where the system has none
 	buffers                     readBuffers
+	partials                    partialBudget
 	started                     time.Time
 	lateCommit                  atomic.Int64 // since started, see overloaded; 0: none
 	crowdedUntil                atomic.Int64 // since started, see isCrowded
@@ -130,6 +131,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	b.halfOpen.max, b.halfOpen.freed = cfg.HalfOpenMax, make(chan struct{}, 1)
 	b.halfOpen.answeredGrace = cfg.HandshakeTimeout / answeredShare
 	b.buffers.size = cfg.ReadBufferBytes
+	b.partials = newPartialBudget(&cfg)
 	b.handshakes = newHandshakes()
 	if reg != nil {
 		if err := b.registerGauges(reg); err != nil {

@@ -50,6 +50,9 @@ type Config struct {
 	// WaitBytesTotal bounds the same over all connections. Default 64 MiB.
 	WaitBytesTotal int64
 
+	// PartialBytesMax bounds the packets that are being read and exceed ReadBufferBytes, over all connections. Default 256 MiB.
+	PartialBytesMax int64
+
 	// PacketBytesMax bounds a whole MQTT packet; a larger one ends the connection
 	// (0x95). Default 1 MiB.
 	PacketBytesMax uint32
@@ -167,6 +170,8 @@ type Config struct {
 	// BusyShare is the share of the time that busy connections get while they slow down quiet clients. 0, the default, and 1
 	// never hold them back.
 	BusyShare float64
+	// LatencyBudget is how long a commit may wait for others on an idle cluster.
+	LatencyBudget time.Duration
 	// PeerContention returns the highest Broker.Contention of the other nodes. It may block until ctx ends; nil: there are none.
 	PeerContention func(ctx context.Context) Contention
 
@@ -235,6 +240,7 @@ func (c Config) withDefaults() Config {
 	def(&c.InFlightBytesMax, 64<<20)
 	def(&c.WaitBytesMax, 64<<10)
 	def(&c.WaitBytesTotal, 64<<20)
+	def(&c.PartialBytesMax, 256<<20)
 	def(&c.PacketBytesMax, 1<<20)
 	def(&c.PayloadBytesMax, min(512<<10, int(c.PacketBytesMax)))
 	def(&c.ConnectBytesMax, 64<<10)
@@ -295,7 +301,7 @@ func (c Config) Validate() error {
 		value int64
 	}{
 		{"commit_deadline", int64(c.CommitDeadline)}, {"in_flight_bytes_max", c.InFlightBytesMax},
-		{"wait_bytes_max", c.WaitBytesMax}, {"wait_bytes_total", c.WaitBytesTotal},
+		{"wait_bytes_max", c.WaitBytesMax}, {"wait_bytes_total", c.WaitBytesTotal}, {"partial_bytes_max", c.PartialBytesMax},
 		{"connect_timeout", int64(c.ConnectTimeout)}, {"half_open_max", int64(c.HalfOpenMax)},
 		{"connections_max", int64(c.ConnectionsMax)}, {"handshake_timeout", int64(c.HandshakeTimeout)},
 		{"subscriptions_max", int64(c.SubscriptionsMax)}, {"queue_max", int64(c.QueueMax)},

@@ -45,11 +45,23 @@ func expectBacklog(t *testing.T, m *memory, count int) {
 	}
 }
 
+func TestALimitedClientGetsAnswersToItsPings(t *testing.T) {
+	t.Parallel()
+	m := newMemory()
+	m.auto = applied
+	c, _ := dial(t, startLimited(t, Config{}, m), 4, "logger", connectOptions{})
+	c.sendBacklog(5000, 0)
+	c.ping()
+	if n := m.count(); n > 2 {
+		t.Errorf("%d messages have passed the limit", n)
+	}
+}
+
 func TestALimitedClientThatHasGoneEndsAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	m := newMemory()
 	m.auto = applied
-	b := startLimited(t, Config{}, m)
+	b := startLimited(t, Config{WaitBytesTotal: 128 << 10}, m)
 	c, _ := dial(t, b, 4, "logger", connectOptions{})
 	c.sendBacklog(1000, 0)
 	_ = c.Close()
@@ -61,7 +73,7 @@ func TestTheBacklogOfAReplacedConnectionIsRead(t *testing.T) {
 	t.Parallel()
 	m := newMemory()
 	m.auto = applied
-	b := startLimited(t, Config{}, m)
+	b := startLimited(t, Config{WaitBytesTotal: 128 << 10}, m)
 	b.cfg.Fencing = b.cluster.(Fencing)
 	old, _ := dial(t, b, 5, "logger", connectOptions{})
 	old.sendBacklog(1000, 0)
@@ -77,7 +89,7 @@ func TestAClosedConnectionDoesNotWaitForRoomInTheLog(t *testing.T) {
 	m.auto = func(_ telemetry.Publish, done func(telemetry.Result)) {
 		done(telemetry.Result{Refused: 1, Refusal: telemetry.RefusalQuota, Reason: "full"})
 	}
-	b := start(t, Config{Full: func() bool { return true }}, m)
+	b := start(t, Config{WaitBytesTotal: 128 << 10, Full: func() bool { return true }}, m)
 	c, _ := dial(t, b, 4, "gateway", connectOptions{})
 	for id := range uint16(20) {
 		c.publish(pub{topic: topic1, payload: strings.Repeat(" ", 4000), qos: 1, id: id + 1})

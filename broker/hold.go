@@ -15,6 +15,7 @@ func (c *conn) holdLocked(p *publish) bool {
 	if c.isLeavingLocked() || c.version >= 5 || p.answerOnly || p.forwardOnly || p.QoS == 0 || c.b.cfg.Full == nil || !c.b.cfg.Full() {
 		return false
 	}
+	c.in.restrained = true
 	c.waitLocked(holdLook)
 	return true
 }

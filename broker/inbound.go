@@ -30,6 +30,7 @@ type inbound struct {
 	deadlineArmed bool
 	retryArmed    bool // a timer will try the first waiting publish again
 	hasMapped     bool // active has had a publish with mustDeliver
+	restrained    bool // the first waiting publish waits for a limit or for room in the log
 	watched       bool // a timer looks for the departure of the client
 	departed      bool // the client has gone, but some of its packets are unread
 	stalled       bool // a request will not be acknowledged; requests.mu guards this field

@@ -109,15 +109,15 @@ func (c *conn) resolveAlias(pk *packets.Packet) packets.Code {
 		return packets.CodeSuccess
 	}
 	if pk.TopicName == "" {
-		if int(alias) >= len(c.reader.aliases) || c.reader.aliases[alias] == "" {
+		if known := c.reader.aliases; known == nil || int(alias) >= len(*known) || (*known)[alias] == "" {
 			return packets.ErrProtocolViolationNoTopic
 		}
-		pk.TopicName = c.reader.aliases[alias]
+		pk.TopicName = (*c.reader.aliases)[alias]
 		return packets.CodeSuccess
 	}
 	if c.reader.aliases == nil {
-		c.reader.aliases = make([]string, int(c.b.cfg.TopicAliasMax)+1)
+		c.reader.aliases = new(make([]string, int(c.b.cfg.TopicAliasMax)+1))
 	}
-	c.reader.aliases[alias] = string([]byte(pk.TopicName)) // a copy: the packet's string pins its payload
+	(*c.reader.aliases)[alias] = string([]byte(pk.TopicName)) // a copy: the packet's string pins its payload
 	return packets.CodeSuccess
 }

@@ -43,10 +43,11 @@ type reader struct {
 	deadline  time.Duration // the read deadline that is set; 0 is none
 	partial   []byte        // the unhandled input of a parked connection
 	oversize  *oversize     // the publish that is being read, if it is too long
-	aliases   []string      // topic aliases of the client's publishes
-	uncounted uint32        // packets that the broker's counters lack
-	counted   bool          // the connection counts towards ConnectionsMax
-	noLinger  bool          // its end does not wait for the client to close
+	aliases   *[]string     // topic aliases of the client's publishes
+	charge    partialCharge
+	uncounted uint32 // packets that the broker's counters lack
+	counted   bool   // the connection counts towards ConnectionsMax
+	noLinger  bool   // its end does not wait for the client to close
 }
 
 // socket is what a connection needs so that it can wait without a goroutine.
@@ -111,11 +112,15 @@ func (c *conn) run() {
 	if errors.Is(err, errParked) {
 		return
 	}
+	c.releasePartial()
 	if c.reader.socket != nil {
 		c.reader.socket.Forget()
 	}
 	c.b.end(c, err)
 }
+
+// bufferGrowth is the ratio of the sizes of readBuffers.
+const bufferGrowth = 4
 
 // readBuffers are the buffers of connections that are being read right now.
 type readBuffers struct {
@@ -187,6 +192,7 @@ func (c *conn) readPackets(now time.Duration) error {
 			streaming = true
 		}
 		if used > 0 {
+			c.releasePartial()
 			c.reader.lastInput = c.b.elapsed()
 			if u, ok := c.rights.(Uplink); ok {
 				u.Heard()
@@ -197,6 +203,11 @@ func (c *conn) readPackets(now time.Duration) error {
 			if rest == 0 && cap(in) > c.b.buffers.size { // one large packet does not pin a large buffer
 				c.b.buffers.put(in)
 				in = c.b.buffers.get()
+			}
+		}
+		if rest >= c.b.buffers.size && c.reader.oversize == nil {
+			if err := c.chargePartial(in[:rest]); err != nil {
+				return err
 			}
 		}
 		if in = in[:rest]; rest == cap(in) {

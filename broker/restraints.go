@@ -92,6 +92,7 @@ func (c *conn) limitedLocked(p *publish) bool {
 	if wait == 0 {
 		return false
 	}
+	c.in.restrained = true
 	if !c.in.retryArmed {
 		c.b.metrics.limited.Add(wait.Seconds())
 	}

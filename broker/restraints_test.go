@@ -181,6 +181,49 @@ func TestAQuietClientPassesABacklogOnAnyNode(t *testing.T) {
 	}
 }
 
+// unhurried is an ingest path with spare capacity and a latency budget of 50 ms.
+type unhurried struct{ arrays }
+
+func (unhurried) Publish(_ *telemetry.Publish, done func(telemetry.Result)) {
+	time.AfterFunc(60*time.Millisecond, func() { done(telemetry.Result{Applied: 1}) })
+}
+
+func TestABridgeKeepsItsRateBesideAnUnharmedClient(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const rate, seconds = 800, 30
+		hub := alone(t)
+		b, err := New(quietLog, nil, Config{BusyShare: 0.25, LatencyBudget: 50 * time.Millisecond}, unhurried{}, hub)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hub.Start(b)
+		defer b.Close()
+		bridge, quiet, began := pipeClient(t, b, "bridge"), pipeClient(t, b, "quiet"), time.Now()
+		var clients sync.WaitGroup
+		clients.Go(func() {
+			for i := range rate * seconds {
+				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / rate)))
+				bridge.publish(pub{topic: "gateways/g/telemetry", payload: strings.Repeat("x", 4000), qos: 1, id: uint16(i + 1)})
+			}
+		})
+		clients.Go(func() {
+			for range seconds / 5 {
+				quiet.publish(pub{topic: "devices/quiet/telemetry", payload: "{}", qos: 1, id: 1})
+				quiet.expect(packets.Puback, 1)
+				time.Sleep(4 * time.Second)
+			}
+		})
+		for i := range rate * seconds {
+			bridge.expect(packets.Puback, uint16(i+1))
+		}
+		if took := time.Since(began); took > seconds*time.Second*100/95 {
+			t.Errorf("the bridge has needed %v for the messages of %d s", took, seconds)
+		}
+		clients.Wait()
+	})
+}
+
 func TestRestsEndIfQuietClientsAreUnharmed(t *testing.T) {
 	t.Parallel()
 	const turn = yieldPeriod / 4

@@ -26,8 +26,9 @@ const (
 	staysBusy = time.Second
 	// backlogBytes must be open on a busy connection before it rests. A steady stream has less, and would only gain latency.
 	backlogBytes = 64 << 10
-	// yieldFlightBytes bounds what a busy connection has in flight, so that the queues drain soon after its turn.
+	// yieldFlightBytes bounds what a busy connection has in flight, so that the queues drain within yieldDrain of its turn.
 	yieldFlightBytes = 192 << 10
+	yieldDrain       = 10 * time.Millisecond
 
 	// A publish is quiet if its connection has nothing else in flight, and is less than quietBytes ahead of busyBytesPerSecond.
 	quietBytes = 16 << 10
@@ -51,7 +52,7 @@ type Contention int32
 const (
 	NoQuietClients Contention = iota
 	QuietUnharmed             // they are about as fast as during rests
-	QuietHarmed               // or not measured yet
+	QuietHarmed               // or one was slow, and the effect of rests is not measured yet
 )
 
 // sendRate is the recent telemetry of one connection. conn.mu guards it. Times count from the start of the broker.
@@ -80,6 +81,8 @@ func carryTime(bytes int64) time.Duration {
 type yielding struct {
 	busyUntil  atomic.Int64 // while this node or a peer has a busy connection
 	quietUntil atomic.Int64
+	slowUntil  atomic.Int64 // after a slow quiet publish
+	measured   atomic.Bool
 	unharmed   atomic.Bool
 	peers      atomic.Int32 // a Contention
 	askedUntil atomic.Int64 // math.MaxInt64 while the peers are being asked
@@ -113,7 +116,7 @@ func (y *yielding) local(now time.Duration) Contention {
 	switch {
 	case time.Duration(y.quietUntil.Load()) <= now:
 		return NoQuietClients
-	case y.unharmed.Load():
+	case y.unharmed.Load(), !y.measured.Load() && time.Duration(y.slowUntil.Load()) <= now:
 		return QuietUnharmed
 	}
 	return QuietHarmed
@@ -139,11 +142,20 @@ func (y *yielding) observe(arrived time.Time, took, turn time.Duration) {
 	case phase > (turn+yieldPeriod)/2:
 		y.calm.add(took)
 	}
-	y.unharmed.Store(min(y.open.samples, y.calm.samples) >= harmSamples/2 && y.open.log-y.calm.log < math.Log(harmFactor))
+	y.measured.Store(min(y.open.samples, y.calm.samples) >= harmSamples/2)
+	y.unharmed.Store(y.measured.Load() && y.open.log-y.calm.log < math.Log(harmFactor))
 }
 
 // turn is the part of a period in which busy connections may send.
 func (b *Broker) turn() time.Duration { return time.Duration(b.cfg.BusyShare * float64(yieldPeriod)) }
+
+// yieldFlightMax grows with the latency budget, during which publishes are in flight without filling any queue.
+func (b *Broker) yieldFlightMax() int64 {
+	return yieldFlightBytes * int64(1+b.cfg.LatencyBudget/yieldDrain)
+}
+
+// slowAfter is the latency from which a single quiet publish counts as harmed.
+func (b *Broker) slowAfter() time.Duration { return harmFactor * (b.cfg.LatencyBudget + yieldDrain) }
 
 // Contention answers a peer that has a busy connection.
 func (b *Broker) Contention() Contention {
@@ -195,7 +207,7 @@ func (c *conn) yieldsLocked(p *publish) bool {
 	}
 	// The last publish of a turn should be committed within it. The first one passes however late the timer was.
 	if turn := b.turn(); r.restUntil != 0 || phase < max(turn-r.drain, turn/4) {
-		if r.flight > 0 && r.flight+p.bytes > yieldFlightBytes {
+		if r.flight > 0 && r.flight+p.bytes > b.yieldFlightMax() {
 			return true // a result starts the pump
 		}
 		r.restUntil = 0
@@ -233,6 +245,10 @@ func (c *conn) answeredLocked(p *publish) {
 		r.passed = 0
 	}
 	if p.quiet {
-		c.b.yielding.observe(p.at, time.Since(p.at), c.b.turn())
+		took := time.Since(p.at)
+		if took > c.b.slowAfter() {
+			c.b.yielding.slowUntil.Store(int64(c.b.elapsed() + quietFor))
+		}
+		c.b.yielding.observe(p.at, took, c.b.turn())
 	}
 }

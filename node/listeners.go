@@ -111,3 +111,10 @@ func (n *node) httpUnfinished(remote net.Addr, displaced bool) {
 	cause := fmt.Sprintf("timeout after %v while waiting for %s", n.cfg.HTTP.HeaderTimeout, stage)
 	n.login.Unfinished(remote, cause, "if this is a slow device, raise http.header_timeout")
 }
+
+// chargeToMemory fits the buffers of incoming publishes to the node. Each takes several times its payload until it is stored.
+func chargeToMemory(cfg *broker.Config, memory int64) {
+	cfg.InFlightBytesMax = min(64<<20, memory/32)
+	cfg.WaitBytesTotal = min(64<<20, memory/16)
+	cfg.PartialBytesMax = min(512<<20, memory/16)
+}
