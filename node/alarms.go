@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/store/archive"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // addAlarms registers the sources of alarms. Every node shows the alarms of all nodes.
@@ -57,6 +59,32 @@ func (n *node) addAlarms() {
 		singleAlarm(alarm.StoreMismatch, n.storeAlarm),
 		singleAlarm(alarm.DatabaseDown, n.stores.alarm),
 	)
+	n.alarms.RegisterCause(alarm.HeadroomLow, n.headroom.Scarce)
+	n.alarms.RegisterCause(alarm.CleanupFailing, n.cleanup.Failing)
+	n.alarms.RegisterCause(alarm.RetentionFailing, n.retention.Failing)
+}
+
+// rememberAlarms returns the function that keeps the node's alarms in its data directory.
+func (n *node) rememberAlarms() (run func(context.Context)) {
+	return n.alarms.Remember(n.logger, filepath.Join(n.cfg.Node.Data, "alarms.json"), func() string {
+		var led []telemetry.ShardID
+		for id := range telemetry.ShardID(len(n.meta.State().Table)) {
+			if s, here := n.host.Shard(id); here && s.Leading() != 0 {
+				led = append(led, id)
+			}
+		}
+		return fmt.Sprint(n.meta.IsLeader(), led)
+	})
+}
+
+// suspects reports whether any node sees the cause of an alarm that it has not raised yet.
+func (n *node) suspects(ctx context.Context, code alarm.Code) bool {
+	for _, r := range n.reports(ctx) {
+		if slices.Contains(r.Suspected, code) {
+			return true
+		}
+	}
+	return false
 }
 
 // singleAlarm is the source for a component that returns one text, or "" while it is healthy.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -56,7 +55,6 @@ func openHold(logger *slog.Logger, reg prometheus.Registerer, cfg *Config) (*arc
 	dir := cfg.Node.Data
 	return archive.NewHold(logger, reg, archive.HoldConfig{
 		Max: c.HoldMax, BytesMax: int64(c.HoldMaxMiB) << 20, Space: func() (free, size int64) { return backlog.Free(dir), backlog.Size(dir) },
-		LostFile: filepath.Join(dir, "archive-lost.json"),
 	})
 }
 

@@ -74,9 +74,9 @@ type report = backend.Report
 // report is what this node says of itself.
 func (n *node) report() report {
 	joined := n.joined.Load()
-	alarms := n.alarms.Details()
+	alarms := n.alarms.Report()
 	return report{
-		Alarms: alarm.Texts(alarms), AlarmDetails: alarms,
+		Alarms: alarm.Texts(alarms.Alarms), AlarmDetails: alarms.Alarms, Dormant: alarms.Dormant, Suspected: alarms.Suspected,
 		State: n.admission.State(), Damages: n.sys.found.list(), PassesOn: n.admission.Refusal() == "", Refused: n.refused(),
 		Headroom:       n.headroomReport(),
 		AnonymousLimit: n.access.Report().Limit,

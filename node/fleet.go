@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -131,7 +132,7 @@ const (
 // openPubsub makes this node's part of the cluster-wide broker; messages come and
 // go when the broker serves.
 func (n *node) openPubsub(epoch uint64) error {
-	cfg := pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds()}
+	cfg := pubsub.Config{Self: n.identity.Peer(), Epoch: epoch, Rounds: n.sessionRounds(), HeldFile: filepath.Join(n.cfg.Node.Data, "held-telemetry.json")}
 	hub, err := pubsub.New(n.logger, n.registry, cfg, pubsubNet{n.mux, n.meta}, shardSessions{n.router, n.host, n.meta})
 	if err != nil {
 		return err
@@ -204,7 +205,7 @@ func (n *node) lostMessageAlarms() (out []alarm.Alarm) {
 		}
 		text := fmt.Sprintf("the persistent sessions %s may lack telemetry that %s acknowledged before %s, while shard %d had no leader: "+
 			"the readings are stored, so read them from the feed or the API", names, loss.Node, loss.At.UTC().Format(time.RFC3339), loss.Shard)
-		out = append(out, alarm.New(alarm.SubscriberMessagesLost, fmt.Sprint("shard/", loss.Shard), text))
+		out = append(out, alarm.New(alarm.SubscriberMessagesLost, fmt.Sprint("shard/", loss.Shard), text).Lasting(pubsub.LossShownFor-time.Since(loss.At)))
 	}
 	return out
 }

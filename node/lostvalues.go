@@ -22,5 +22,11 @@ func (n *node) lostValueAlarms() []alarm.Alarm {
 	}
 	first := slices.MinFunc(recent, func(a, b trace.Sample) int { return cmp.Compare(a.Sender, b.Sender) })
 	return []alarm.Alarm{alarm.Newf(alarm.ValuesLost, "",
-		"acknowledged messages were not stored in full, for example of device %q: %s", first.Sender, first.Text)}
+		"acknowledged messages were not stored in full, for example of device %q: %s", first.Sender, first.Text).Lasting(remaining(recent, since))}
+}
+
+// remaining returns the time until the latest of some samples is as old as since is now.
+func remaining(samples []trace.Sample, since int64) time.Duration {
+	latest := slices.MaxFunc(samples, func(a, b trace.Sample) int { return cmp.Compare(a.Last, b.Last) })
+	return time.Duration(latest.Last-since) * time.Microsecond
 }

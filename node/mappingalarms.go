@@ -24,5 +24,5 @@ func (n *node) mergeAlarms() []alarm.Alarm {
 		return cmp.Or(cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Topic, b.Topic))
 	})
 	return []alarm.Alarm{alarm.Newf(alarm.MergedSeries, "",
-		"a mapping stores several sources in one series, for example of device %q on topic %q", first.Sender, first.Topic)}
+		"a mapping stores several sources in one series, for example of device %q on topic %q", first.Sender, first.Topic).Lasting(remaining(recent, since))}
 }

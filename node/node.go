@@ -468,6 +468,8 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.openBackend()
 	n.backend.ServeUsage(n.measureUsage)
 	n.openSites()
+	remember := n.rememberAlarms()
+	watch.Go(func() { remember(ctx) })
 	watch.Go(func() { n.cleanup.Run(ctx) })
 	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
 	watch.Go(func() { n.memory.Run(ctx, measuredNode{n}) })
@@ -633,6 +635,8 @@ func (n *node) serveMQTT(ctx context.Context) (func() error, error) {
 	cfg.OthersServe, cfg.Full = n.othersServe, func() bool { return n.admission.Refusal() != "" }
 	cfg.Version, cfg.Stored, cfg.Replayed = n.version, n.host.SessionCounts, n.host.Recovered
 	cfg.Progress = n.intake.Progress
+	cfg.LatencyBudget = n.cfg.WAL.LatencyBudget
+	chargeToMemory(&cfg, n.cfg.Node.resources().MemoryBytes)
 	cfg.OutOfMemory = func() bool { return n.memory.Level() == memory.RefuseQueues }
 	n.askClients(&cfg)
 	if n.isolated() {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -27,6 +28,7 @@ func (n *node) openNotifications() {
 			status, err := n.backend.Status(ctx)
 			return n.stops.Unexplained(status.AlarmDetails, time.Now()), err
 		},
+		Suspected: n.suspects, UnsavedFile: filepath.Join(n.cfg.Node.Data, "alarm-notifications"),
 		StandsIn: func() bool {
 			return !slices.ContainsFunc(n.gossip.Peers(), func(peer string) bool { return peer < n.peers.Self() })
 		},
@@ -40,6 +42,7 @@ func (n *node) openNotifications() {
 	}
 	n.notifier = notify.New(n.logger, n.registry, deps)
 	n.alarms.Register(n.notifier.Alarms)
+	n.alarms.RegisterCause(alarm.ReceiverFailing, n.notifier.Failing)
 }
 
 // configuredWebhook implements notify.Webhook.

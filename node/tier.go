@@ -14,6 +14,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/control/tiering"
+	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/shard"
@@ -103,6 +104,8 @@ func (n *node) openTier() {
 		EraseAfter: n.cfg.Archive.EraseAfter, TakeOver: n.cfg.Archive.TakeOver, AcceptLoss: n.cfg.Archive.AcceptLoss,
 	}, deps)
 	n.alarms.RegisterOwn(n.tier.Alarms, n.tierRules.Failures)
+	n.alarms.RegisterCause(alarm.TierFailing, n.tier.Failing)
+	n.alarms.RegisterCause(alarm.RetentionFailing, n.tierRules.Failing)
 }
 
 // holdTier implements tiering.Deps.Hold.

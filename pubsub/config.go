@@ -21,6 +21,8 @@ type Config struct {
 	// OutboxBytesMax bounds the messages that wait for one peer, default 16 MiB:
 	// more means that the peer, or the way to it, does not keep up.
 	OutboxBytesMax int
+	// HeldFile lists the shards for which acknowledged telemetry waits in memory; "" is none.
+	HeldFile string
 	// Rounds is nil without common rounds.
 	Rounds Rounds
 }

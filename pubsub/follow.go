@@ -165,6 +165,7 @@ func (h *Hub) lookAfterFollowed(now time.Time) {
 	if h.held.announce(next) {
 		h.board.wake()
 	}
+	h.recordHeld()
 }
 
 // held counts the acknowledged messages that wait for each shard.
@@ -172,6 +173,8 @@ type held struct {
 	mu        sync.Mutex
 	counts    map[telemetry.ShardID]int
 	announced silence // replaced, never changed
+
+	recorded []telemetry.ShardID // in Config.HeldFile; it belongs to Hub.run
 }
 
 func (x *held) current() silence {

@@ -126,6 +126,7 @@ func (h *Hub) Start(local Local) {
 	h.local.Store(&local)
 	h.started.Store(new(time.Now()))
 	h.adopt()
+	h.reportHeldBefore()
 	h.done.Go(h.run)
 }
 

@@ -18,8 +18,8 @@ import (
 const (
 	// missedBytesMax bounds the topics that are remembered for one peer. Beyond it, all topics count as missed.
 	missedBytesMax = 128 << 10
-	// lossShownFor is how long a possible loss is reported.
-	lossShownFor = time.Hour
+	// LossShownFor is how long a possible loss is reported.
+	LossShownFor = time.Hour
 	// crashedAfter is how long a peer may be silent before the telemetry in its memory counts as lost.
 	crashedAfter = 10 * time.Second
 )
@@ -251,6 +251,6 @@ func (h *Hub) reportLoss(id telemetry.ShardID, node string) {
 func (h *Hub) Losses() []Loss {
 	h.losses.mu.Lock()
 	defer h.losses.mu.Unlock()
-	maps.DeleteFunc(h.losses.byShard, func(_ telemetry.ShardID, l Loss) bool { return time.Since(l.At) > lossShownFor })
+	maps.DeleteFunc(h.losses.byShard, func(_ telemetry.ShardID, l Loss) bool { return time.Since(l.At) > LossShownFor })
 	return slices.SortedFunc(maps.Values(h.losses.byShard), func(a, b Loss) int { return cmp.Compare(a.Shard, b.Shard) })
 }

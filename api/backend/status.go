@@ -56,6 +56,8 @@ type Report struct {
 	RetentionHolds []string `json:"retention_holds,omitempty"` // reasons why expired readings are kept
 
 	AlarmDetails []alarm.Alarm `json:"alarm_details,omitempty"` // Alarms with their codes
+	Dormant      []alarm.Alarm `json:"dormant,omitempty"`       // see health.Report
+	Suspected    []alarm.Code  `json:"suspected,omitempty"`
 
 	AnonymousLimit auth.Role `json:"anonymous_limit,omitempty"` // see Access
 
@@ -126,7 +128,7 @@ func (b *Backend) Status(ctx context.Context) (v1.Status, error) {
 		known.Nodes = append(known.Nodes, health.Node{
 			ID: n.ID, Zone: n.Zone, State: stateOf(seen, n.ID), Starting: n.Starting, Damaged: len(n.Damages) > 0,
 			Backlog: n.Backlog, PassesOn: r.PassesOn, Settings: r.Settings, Open: r.Open, Expiring: r.Expiring,
-			AlarmDetails: r.AlarmDetails, CertificateNames: r.CertificateNames,
+			AlarmDetails: r.AlarmDetails, Dormant: r.Dormant, Suspected: r.Suspected, CertificateNames: r.CertificateNames,
 		})
 	}
 	if st.Initialized() {

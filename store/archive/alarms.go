@@ -37,6 +37,7 @@ func AlarmDetails(a *Archiver, h *Hold, now time.Time) (out []alarm.Alarm) {
 	}
 	if l := h.Lost(now); l.Rows > 0 {
 		add(alarm.ArchiveRowsLost, "%d rows, received up to %s, were deleted without a copy in the archive, most recently at %s", l.Rows, stamp(l.Received), stamp(l.At))
+		out[len(out)-1] = out[len(out)-1].Lasting(lossTold - now.Sub(l.At))
 	}
 	return out
 }

@@ -22,8 +22,6 @@ type HoldConfig struct {
 	// Space gives the free bytes and the size of the store's file system, < 0 when it
 	// is not known; nil: it is not looked at.
 	Space func() (free, size int64)
-	// LostFile keeps Lost across restarts; "" is none.
-	LostFile string
 }
 
 const (
@@ -81,9 +79,7 @@ func NewHold(logger *slog.Logger, reg prometheus.Registerer, cfg HoldConfig) (*H
 	if cfg.Max < 0 || cfg.BytesMax < 0 {
 		return nil, fmt.Errorf("archive hold of %v and %d bytes: neither may be negative", cfg.Max, cfg.BytesMax)
 	}
-	h := &Hold{log: logger, metrics: newHoldMetrics(reg), cfg: cfg, copied: map[telemetry.ShardID][]store.Range{}, wanted: map[telemetry.ShardID]bool{}}
-	h.loadLost()
-	return h, nil
+	return &Hold{log: logger, metrics: newHoldMetrics(reg), cfg: cfg, copied: map[telemetry.ShardID][]store.Range{}, wanted: map[telemetry.ShardID]bool{}}, nil
 }
 
 // Keep implements parquet.Keeper.
@@ -101,7 +97,6 @@ func (h *Hold) Keep(seg *store.Segment, due, now time.Time) bool {
 func (h *Hold) Expired(segs []store.Segment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	defer h.saveLost(h.lost)
 	for i := range segs {
 		seg := &segs[i]
 		if _, known := h.copied[seg.Shard]; seg.Rows == 0 || h.has(seg) || !known && h.cfg.Max == 0 {
@@ -163,7 +158,7 @@ func (h *Hold) State() Held {
 	return h.held
 }
 
-// Lost is what has gone without a copy, zero when the latest was long ago.
+// Lost is what has gone without a copy since the start, zero when the latest was long ago.
 func (h *Hold) Lost(now time.Time) Lost {
 	h.mu.Lock()
 	defer h.mu.Unlock()

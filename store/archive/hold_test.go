@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/sluice-iot/sluice/store"
 	s3 "github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -190,22 +189,5 @@ func TestWhatExpiredBeforeHoldsNothing(t *testing.T) {
 	}
 	if n := testutil.ToFloat64(r.hold.metrics.lostRows); n != 0 {
 		t.Errorf("%v rows are told to be lost", n)
-	}
-}
-
-func TestALossOutlastsARestartForAWeek(t *testing.T) {
-	cfg := HoldConfig{Max: time.Hour, LostFile: filepath.Join(t.TempDir(), "lost.json")}
-	restart := func() *Hold {
-		hold, err := NewHold(quiet(), nil, cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return hold
-	}
-	restart().Expired([]store.Segment{{Rows: 3}})
-	restart().Expired([]store.Segment{{Rows: 4}})
-	hold := restart()
-	if now, later := hold.Lost(time.Now()), hold.Lost(time.Now().Add(lossTold)); now.Rows != 7 || later.Rows != 0 {
-		t.Errorf("%d rows are reported now and %d after a week, want 7 and 0", now.Rows, later.Rows)
 	}
 }

@@ -35,11 +35,22 @@ func (s *Service) Alarms() (out []alarm.Alarm) {
 	return out
 }
 
+// Failing reports whether the latest notification of any receiver has failed.
+func (s *Service) Failing() bool {
+	for _, r := range s.reports() {
+		if r.FailingSince != nil {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *report) alarms(name string, now time.Time) (out []alarm.Alarm) {
 	subject := "receiver/" + name
 	if name != alertlog.Webhook && time.Since(r.abandonedAt) < alertlog.LossPeriod { // dead letters have their own alarm
 		out = append(out, alarm.Newf(alarm.NotificationsLost, subject,
-			"%d alerts could not be delivered to receiver %s and were abandoned, recently %s", r.Abandoned, name, r.abandonedAlerts))
+			"%d alerts could not be delivered to receiver %s and were abandoned, recently %s", r.Abandoned, name, r.abandonedAlerts).
+			Lasting(alertlog.LossPeriod-time.Since(r.abandonedAt)))
 	}
 	if r.FailingSince == nil {
 		return out

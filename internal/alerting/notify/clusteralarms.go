@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/sluice-iot/sluice/anomaly"
@@ -45,6 +46,8 @@ type clusterAlarms struct {
 	saved     bool // the last save has succeeded
 	observed  map[alarmKey]observation
 	merged    map[string]string // documents that the log already has, by node
+	inherited string            // the unsaved log of the previous process, until it is a document
+	inFile    string            // the content of Deps.UnsavedFile
 }
 
 type alarmKey struct {
@@ -52,7 +55,10 @@ type alarmKey struct {
 	subject string
 }
 
-type observation struct{ first, last time.Time }
+type observation struct {
+	first, last time.Time
+	awaited     bool // see awaitNewLeaders
+}
 
 func newClusterAlarms(s *Service) *clusterAlarms {
 	return &clusterAlarms{
@@ -77,6 +83,7 @@ func (c *clusterAlarms) call(_ context.Context, request []byte) error {
 func (c *clusterAlarms) run(ctx context.Context) {
 	ticker := time.NewTicker(alarmsEvery)
 	defer ticker.Stop()
+	c.loadUnsaved()
 	active := false
 	for {
 		select {
@@ -84,6 +91,7 @@ func (c *clusterAlarms) run(ctx context.Context) {
 			return
 		case <-c.recorded:
 		case <-ticker.C:
+			c.passOnInherited(ctx)
 			if c.sends.Load() {
 				active = true
 				c.update(ctx)
@@ -119,6 +127,9 @@ func (c *clusterAlarms) update(ctx context.Context) {
 	defer c.changes.Add(1)
 	c.setReceivers(names)
 	c.merge(c.deps.Settings.Texts(ctx, alarmsKind))
+	if c.inherited != "" {
+		c.merge(map[string]string{string(c.deps.Node) + inheritedSuffix: c.inherited})
+	}
 	if len(names) == 0 {
 		return
 	}
@@ -127,7 +138,20 @@ func (c *clusterAlarms) update(ctx context.Context) {
 		c.logger.Warn("cannot read the cluster's alarms for notifications", "err", err)
 		return
 	}
+	c.awaitNewLeaders(ctx, current, time.Now())
 	c.observe(current, time.Now())
+}
+
+// awaitNewLeaders keeps the alerts open whose alarm may have vanished with its node, until that node's successors have looked for the cause.
+func (c *clusterAlarms) awaitNewLeaders(ctx context.Context, current []alarm.Alarm, now time.Time) {
+	nodeDown := slices.ContainsFunc(current, func(a alarm.Alarm) bool { return a.Code == alarm.NodeDown })
+	for key, seen := range c.observed {
+		if key.code.Recall() == 0 || now.Sub(seen.last) < alarmKeepFor {
+			continue
+		}
+		seen.awaited = nodeDown && now.Sub(seen.last) < alarmKeepFor+key.code.Recall() || c.deps.Suspected != nil && c.deps.Suspected(ctx, key.code)
+		c.observed[key] = seen
+	}
 }
 
 func (c *clusterAlarms) merge(texts map[string]string) {
@@ -157,10 +181,14 @@ func (c *clusterAlarms) save(ctx context.Context) error {
 	}
 	c.merged[self], c.saved = text, false
 	if stored[self] != text {
+		if c.deps.Meta.Leader() == "" { // before the attempt, which lasts until its timeout
+			c.keepUnsaved(cmp.Or(text, c.inherited))
+		}
 		if err := c.deps.Settings.Change(ctx, alarmsKind, self, func(string) (string, error) { return text, nil }); err != nil {
 			return err
 		}
 	}
+	c.keepUnsaved(c.inherited)
 	c.saved = true
 	for node, old := range stored {
 		if node == self || old != c.merged[node] || !c.deps.Meta.IsLeader() {
@@ -178,7 +206,7 @@ func (c *clusterAlarms) observe(list []alarm.Alarm, now time.Time) {
 	for _, a := range list {
 		key := alarmKey{a.Code, a.Subject}
 		current[key] = a
-		c.observed[key] = observation{cmp.Or(c.observed[key].first, now), now}
+		c.observed[key] = observation{first: cmp.Or(c.observed[key].first, now), last: now}
 	}
 	for _, a := range c.log.Open() {
 		known := alarmOf(&a)
@@ -187,7 +215,8 @@ func (c *clusterAlarms) observe(list []alarm.Alarm, now time.Time) {
 		seen, ok := c.observed[key]
 		switch {
 		case !ok: // another node has opened it
-			c.observed[key] = observation{now, now}
+			c.observed[key] = observation{first: now, last: now}
+		case seen.awaited:
 		case now.Sub(seen.last) >= alarmKeepFor:
 			a.Closed = max(a.Opened, c.deps.Now().Add(seen.last.Sub(now)).UnixMicro())
 			c.log.Put(&a)
@@ -199,7 +228,7 @@ func (c *clusterAlarms) observe(list []alarm.Alarm, now time.Time) {
 	for key, seen := range c.observed {
 		if a, ok := current[key]; ok && !open[key] && now.Sub(seen.first) >= alarmFor {
 			c.log.Put(alertOfAlarm(a, c.deps.Now().Add(seen.first.Sub(now))))
-		} else if now.Sub(seen.last) >= alarmKeepFor || !open[key] && now.Sub(seen.last) >= alarmFor {
+		} else if now.Sub(seen.last) >= alarmKeepFor && !seen.awaited || !open[key] && now.Sub(seen.last) >= alarmFor {
 			delete(c.observed, key)
 		}
 	}

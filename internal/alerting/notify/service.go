@@ -56,6 +56,10 @@ type Deps struct {
 	Webhook  Webhook // nil if this node does not configure one
 	// Alarms returns the alarms of the whole cluster, also while shards, the store or the meta group are down.
 	Alarms func(context.Context) ([]alarm.Alarm, error)
+	// Suspected reports whether a node sees the cause of an alarm that it has not raised yet. It may be nil.
+	Suspected func(context.Context, alarm.Code) bool
+	// UnsavedFile keeps the notifications of cluster alarms while there is no quorum; "" is none.
+	UnsavedFile string
 	// StandsIn reports whether this node sends the cluster alarms if the meta group has no leader. It should be true for one
 	// of the nodes that can reach each other.
 	StandsIn func() bool

@@ -127,6 +127,13 @@ func (w *Worker) record(err error) {
 	w.failure = err
 }
 
+// Failing reports whether the latest pass has failed.
+func (w *Worker) Failing() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failure != nil
+}
+
 // Alarms reports that passes keep failing.
 func (w *Worker) Alarms() []string {
 	w.mu.Lock()

@@ -120,6 +120,13 @@ func (m *Meter) Alarm() string {
 		100*(1-u.Now), 100*(1-u.AfterZoneLoss), u.Resource, remedies[u.Resource])
 }
 
+// Scarce reports whether the headroom is low, however briefly.
+func (m *Meter) Scarce() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.scarceFrom.IsZero()
+}
+
 var (
 	nowDesc = prometheus.NewDesc("sluice_node_headroom_ratio",
 		"Estimated free share of this node's capacity over two minutes. The lowest resource is the limit.", []string{"resource"}, nil)

@@ -34,7 +34,9 @@ type Node struct {
 	Open     []string             // notices with their remedies, such as unrestricted access
 	Expiring credentials.Expiring // devices of the shards that it leads
 
-	AlarmDetails []alarm.Alarm // see Alarms
+	AlarmDetails []alarm.Alarm // see Report
+	Dormant      []alarm.Alarm
+	Suspected    []alarm.Code
 
 	CertificateNames []string // hosts of its MQTT certificate; nil if unknown
 }
@@ -79,7 +81,7 @@ func (f *Findings) notice(format string, args ...any) {
 
 // checks are what Examine looks at, in the order in which it is told.
 var checks = []func(*Cluster, *Findings){
-	quorum, lostZones, nodes, leaders, repairs, drains, copies, losses, settings, reported, certificateNames, expiring, ending, access, open,
+	quorum, lostZones, nodes, leaders, repairs, drains, copies, losses, settings, reported, dormant, certificateNames, expiring, ending, access, open,
 }
 
 // Examine judges a cluster, or the nodes that wait for one.
@@ -109,4 +111,15 @@ func (c *Cluster) nodesThat(are func(*Node) bool) map[telemetry.NodeID]bool {
 		}
 	}
 	return out
+}
+
+// dormant continues the alarms whose cause a new process or leader has found again.
+func dormant(c *Cluster, f *Findings) {
+	for i := range c.Nodes {
+		for _, a := range c.Nodes[i].Dormant {
+			if slices.ContainsFunc(c.Nodes, func(n Node) bool { return slices.Contains(n.Suspected, a.Code) }) {
+				f.add(a)
+			}
+		}
+	}
 }

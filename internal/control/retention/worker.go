@@ -316,6 +316,13 @@ func (w *Worker) Failures() []alarm.Alarm {
 	return w.failures()
 }
 
+// Failing reports whether the latest pass has failed.
+func (w *Worker) Failing() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failure != nil
+}
+
 func (w *Worker) failures() (out []alarm.Alarm) {
 	if w.failure != nil && time.Since(w.since) >= alarmAfter {
 		out = append(out, alarm.New(alarm.RetentionFailing, "", "retention rules are not being applied: "+obs.OneLine(w.failure.Error())))

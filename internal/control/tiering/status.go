@@ -92,6 +92,14 @@ func (w *Worker) Alarms() (out []alarm.Alarm) {
 	return out
 }
 
+// Failing reports whether the latest round of a catalog that this node leads has failed.
+func (w *Worker) Failing() bool {
+	led := w.Catalogs.Led()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(led, func(id telemetry.ShardID) bool { return w.shards[id] != nil && w.shards[id].failures > 0 })
+}
+
 func advice(err error) string {
 	if refusal := (*bucket.Error)(nil); errors.As(err, &refusal) && refusal.Code == "AccessDenied" {
 		return "allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload, and check for locks"

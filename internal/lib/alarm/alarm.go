@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -31,6 +32,8 @@ type Alarm struct {
 	Subject  string   `json:"subject,omitempty" example:"node/n2" doc:"affected part of the cluster; absent for the whole cluster"`
 	Text     string   `json:"text"`
 	Runbook  string   `json:"runbook" doc:"URL of the instructions"`
+
+	remaining time.Duration // see Lasting
 }
 
 func kindOf(code Code) kind {
