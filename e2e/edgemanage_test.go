@@ -35,7 +35,7 @@ func TestEdgeIsManagedFromTheCluster(t *testing.T) {
 	config(1, "plan", "set", "plan", file)
 	set("queue:\n\tmax_size: 1GB\n", 1, "site.yaml:2: indented with a tab")
 	set("queue:\n  maxsize: 1GB\n", 1, "refused\n  "+file+":2: queue.maxsize: unknown key, did you mean max_size?")
-	eventuallyPrints(t, node, "edge show plant", "remote configuration refused")
+	eventuallyPrints(t, node, "gateway show plant", "remote configuration refused")
 	set("clients: [{password: x}]", 1, "every operator can read")
 
 	closed, err := net.Listen("tcp", "127.0.0.1:0")

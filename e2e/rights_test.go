@@ -295,10 +295,10 @@ func TestEveryKindOfClientMayDoWhatTheTableSays(t *testing.T) {
 		t.Errorf("%v: who may do that? The table does not say", rest)
 	}
 
-	// Nobody learns which devices there are, or what became of them.
+	// Nobody without a valid credential learns which devices there are, or what became of them.
 	answers := map[string][]string{}
 	for _, kind := range columns {
-		if _, ack := kinds[kind].enter(t, kinds[kind].id, nil, nil); ack.ReasonCode != 0 {
+		if _, ack := kinds[kind].enter(t, kinds[kind].id, nil, nil); ack.ReasonCode != 0 && kind != "suspended" {
 			said := fmt.Sprintf("%#x", ack.ReasonCode)
 			if ack.Properties != nil {
 				said += " " + ack.Properties.ReasonString
