@@ -468,6 +468,18 @@ func TestTwoOfFiveDisksGoOnTogether(t *testing.T) {
 	}
 }
 
+func TestRecoveryAbandonsNoRunningNode(t *testing.T) {
+	t.Parallel()
+	stopped := testcluster.Start(t, withShards(1)).Nodes()[0]
+	if err := stopped.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the command finds the running nodes", func() bool {
+		out, _ := recovery(t, stopped, nil, "--survivors="+stopped.ID).CombinedOutput() // the output says more than the exit code
+		return strings.Count(string(out), "RUNNING with its data") == 2
+	})
+}
+
 // Three of five can still decide who belongs to the cluster, but some shards have lost two of three
 // copies. They are recovered node by node, while the others go on.
 func TestShardsWithOneCopyLeftAreRecoveredWhileTheOthersGoOn(t *testing.T) {

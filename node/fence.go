@@ -43,7 +43,7 @@ func (n *node) openFence() (err error) {
 
 // admit implements mux.Config.Admit.
 func (n *node) admit(c *mux.Contact) (uint64, error) {
-	contact := fencing.Contact{Peer: c.Peer, Dialed: c.Dialed, Send: c.Send, Receive: c.Receive}
+	contact := fencing.Contact{Peer: c.Peer, Dialed: c.Dialed, Visitor: c.Visitor, Send: c.Send, Receive: c.Receive}
 	for _, e := range c.Established() {
 		contact.Established = append(contact.Established, fencing.Connection(e))
 	}

@@ -23,6 +23,8 @@ var ErrNotAdmitted = errors.New("not admitted")
 type Contact struct {
 	Peer   string
 	Dialed bool // by this node
+	// Visitor is set for a command that speaks for a stopped node. It has no Config.Admit, so no messages can be exchanged with it.
+	Visitor bool
 
 	m  *Mux
 	nc net.Conn
@@ -92,10 +94,11 @@ func (m *Mux) newNonce() (nonce [nonceBytes]byte) {
 	return nonce
 }
 
-// admit runs last, the final step of the handshake, then encrypts c.nc, and runs Config.Admit. It refuses a peer without
-// Config.Admit before that step, after which such a peer would use the connection.
+// admit runs last, the final step of the handshake, then encrypts c.nc, and runs Config.Admit. It refuses a node that knows
+// neither before that step, after which it would use the connection.
 func (m *Mux) admit(c *Contact, h *handshake, last func() error) (process uint64, err error) {
-	if m.cfg.Admit != nil && !bytes.HasPrefix(h.theirs[:], []byte(admissionMark)) {
+	c.Visitor = !bytes.HasPrefix(h.theirs[:], []byte(admissionMark))
+	if m.cfg.Admit != nil && c.Visitor && (c.Dialed || !h.peerEncrypts()) {
 		return 0, fmt.Errorf("%w: %s runs a release before 1.0: stop all nodes before you start this release", ErrNotAdmitted, c.Peer)
 	}
 	if err := last(); err != nil {

@@ -50,5 +50,5 @@ func TestPeerWithoutAdmissionIsRefused(t *testing.T) {
 	t.Parallel()
 	d := newDirectory()
 	a := newTestMux(t, d, peerID(0), func(c *Config) { c.Admit = func(*Contact) (uint64, error) { return 1, nil } })
-	wantNoConnection(t, a, newTestMux(t, d, peerID(1), func(*Config) {}))
+	wantNoConnection(t, a, newTestMux(t, d, peerID(1), asVersion13))
 }

@@ -26,7 +26,7 @@ type handshake struct {
 // encrypt continues a connection with TLS, unless it has that already or the peer runs version 1.3. The keys of both ends follow
 // from the secret and the handshake, so the session cannot be joined to another connection.
 func (h *handshake) encrypt(nc net.Conn) (net.Conn, error) {
-	if _, secure := nc.(*tls.Conn); secure || !bytes.HasPrefix(h.theirs[len(admissionMark):], []byte(encryptionMark)) {
+	if _, secure := nc.(*tls.Conn); secure || !h.peerEncrypts() {
 		return nc, nil
 	}
 	own, other, begin := "acceptor", "dialer", tls.Server
@@ -43,6 +43,10 @@ func (h *handshake) encrypt(nc net.Conn) (net.Conn, error) {
 		return nil, fmt.Errorf("begin encryption: %w", err)
 	}
 	return encrypted{session}, nil
+}
+
+func (h *handshake) peerEncrypts() bool {
+	return bytes.HasPrefix(h.theirs[len(admissionMark):], []byte(encryptionMark))
 }
 
 func (h *handshake) key(side string) ed25519.PrivateKey {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -16,6 +17,7 @@ const rivalTimeout = 15 * time.Second
 type Contact struct {
 	Peer        string
 	Dialed      bool // by this node
+	Visitor     bool // a command that speaks for a stopped node, and exchanges no messages
 	Send        func([]byte) error
 	Receive     func() ([]byte, error)
 	Established []Connection // with the same peer id
@@ -69,6 +71,9 @@ var (
 // Admit runs the exchange on a connection: dialer, acceptor, dialer. It returns the id of the peer's process if the connection may
 // be used, and may wait for a write to the log.
 func (f *Fence) Admit(c *Contact) (process uint64, err error) {
+	if c.Visitor {
+		return 0, f.admitVisitor(c)
+	}
 	defer f.save(false)
 	var in, out *message
 	for turn := range 3 {
@@ -87,6 +92,19 @@ func (f *Fence) Admit(c *Contact) (process uint64, err error) {
 		out.State, out.Rival, out.Overrule = last.State, cmp.Or(out.Rival, last.Rival), out.Overrule || last.Overrule
 	}
 	return in.Mark.ID, f.conclude(c.Peer, in, out)
+}
+
+// admitVisitor refuses a visitor while its node runs.
+func (f *Fence) admitVisitor(c *Contact) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != active {
+		return errInactive
+	}
+	if slices.ContainsFunc(c.Established, func(e Connection) bool { return e.Process != 0 && !e.Quiet }) {
+		return errRival
+	}
+	return nil
 }
 
 func send(c *Contact, m *message) error {
@@ -142,7 +160,7 @@ func (f *Fence) rivalOf(c *Contact, in *message, now time.Time) (r *rival) {
 	addr := f.addrs[c.Peer]
 	for _, e := range c.Established {
 		// A machine that has lost power leaves its connections open. Its successor at the same address need not wait for their end.
-		if e.Process == in.Mark.ID || e.Quiet && addr == in.Addr {
+		if e.Process == in.Mark.ID || e.Quiet && (addr == in.Addr || e.Process == 0) {
 			continue
 		}
 		if r == nil {
