@@ -58,7 +58,7 @@ func (q *quantiles) Matrix() promql.Matrix {
 		work.Yield()
 		slices.Sort(values) // NaN is the smallest value, as in Prometheus
 		rank, fraction := math.Modf(q.q * float64(len(values)-1))
-		if fraction == 0 {
+		if fraction == 0 || values[int(rank)] == values[int(rank)+1] { // interpolation would round equal values
 			return values[int(rank)], true
 		}
 		return values[int(rank)]*(1-fraction) + values[int(rank)+1]*fraction, true
