@@ -73,7 +73,7 @@ func curl(c *v1.DeviceConnection, token bool) string {
 	if !token {
 		login = "-u " + quote(c.Device) + `:"` + secret + `"`
 	}
-	return fmt.Sprintf(`curl -sS%s %s \
+	return fmt.Sprintf(`curl -sS --fail-with-body%s %s \
   -d %s \
   %s`, trust, login, quote(payload), quote(address))
 }
