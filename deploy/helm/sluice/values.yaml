@@ -59,7 +59,7 @@ devicesService:              # MQTT for external devices, and CoAP if config ena
   idleTimeoutSeconds: 1800   # idle timeout of an AWS NLB, and up to 1800 of an Azure load balancer; 0: unset
   crossZone: true            # an AWS load balancer serves the pods of all zones from each of its addresses
   balancerAddresses: 6       # of an NLB with IP targets, per zone, each with 55,000 ports per pod. AWS cannot lower it
-  readinessGate: auto        # with IP targets, if the namespace lacks its label. auto: pause 5 min per pod; required: refuse
+  readinessGate: auto        # with IP targets, if the namespace lacks its label. auto: pause 5 min per pod on Kubernetes 1.34 to 1.36, else refuse
   annotations: {}
   coap: ""                   # shared: CoAP uses this Service; separate: a second one; "": as installed, else separate
   coapAnnotations: {}        # override annotations for CoAP; "" removes one, such as a fixed address

@@ -97,3 +97,15 @@ func TestChartChecksTheReadinessGateForIPTargets(t *testing.T) {
 		t.Errorf("with the label: %v, want the usual pause", err)
 	}
 }
+
+func TestChartRequiresTheGateWhereThePauseIsUnsafe(t *testing.T) {
+	for version, safe := range map[string]bool{"1.31.0": false, "1.33.4-eks-1": false, "1.34.0": true, "1.36.2-eks-1": true, "1.37.0": false} {
+		for _, gate := range []string{"auto", "none", "assumed"} {
+			values := "image: {repository: localhost/sluice, tag: v1}\ndevicesService: {enabled: true, " + ipTargets + ", readinessGate: " + gate + "}"
+			_, err := try(values, "helm", "template", "sluice", chart, "--values", "-", "--kube-version", version)
+			if (err == nil) != (safe || gate == "assumed") || err != nil && !strings.Contains(err.Error(), "pod-readiness-gate-inject=enabled") {
+				t.Errorf("Kubernetes %s, readinessGate %s: %v", version, gate, err)
+			}
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 )
 
 func render(values string) (string, error) {
-	return try("image: {repository: localhost/sluice, tag: v1}\n"+values, "helm", "template", "sluice", chart, "--values", "-")
+	return try("image: {repository: localhost/sluice, tag: v1}\n"+values, "helm", "template", "sluice", chart, "--values", "-", "--kube-version", "1.34.0")
 }
 
 func TestChartPassesLint(t *testing.T) {

@@ -13,21 +13,26 @@
 {{/*
 The pause between pods in a rolling update. An IP target gets traffic up to five minutes after its pod is ready, unless the
 controller's readiness gate holds the pod back. Without either, all pods are replaced before the first one serves devices.
+Kubernetes ignores the pause before 1.34 (kubernetes/kubernetes#119234). From 1.37, it deletes all pods at once that have been ready
+for less than the pause (#137666).
 */}}
 {{- define "sluice.minReadySeconds" -}}
 {{- $gate := .Values.devicesService.readinessGate | default "auto" -}}
 {{- $unsafe := and (include "sluice.ipTargets" .) (ne $gate "assumed") -}}
+{{- $autoMode := eq .Values.devicesService.loadBalancerClass "eks.amazonaws.com/nlb" -}}
+{{- $label := print ($autoMode | ternary "eks.amazonaws.com" "elbv2.k8s.aws") "/pod-readiness-gate-inject" -}}
 {{- if and $unsafe (ne $gate "none") -}}
   {{- /* Argo CD and helm template see no namespace. */ -}}
   {{- with lookup "v1" "Namespace" "" .Release.Namespace -}}
-    {{- $autoMode := eq $.Values.devicesService.loadBalancerClass "eks.amazonaws.com/nlb" -}}
-    {{- $label := print ($autoMode | ternary "eks.amazonaws.com" "elbv2.k8s.aws") "/pod-readiness-gate-inject" -}}
     {{- if eq (dig "metadata" "labels" $label "" .) "enabled" -}}
       {{- $unsafe = false -}}
     {{- else if eq $gate "required" -}}
-      {{- fail (printf "with IP targets, an update can replace all pods before the load balancer serves the first: run kubectl label namespace %s %s=enabled, or set devicesService.readinessGate=none to pause five minutes after each pod" $.Release.Namespace $label) -}}
+      {{- fail (printf "with IP targets, an update can replace all pods before the load balancer serves the first: run kubectl label namespace %s %s=enabled" $.Release.Namespace $label) -}}
     {{- end -}}
   {{- end -}}
+{{- end -}}
+{{- if and $unsafe (not (semverCompare ">=1.34.0-0 <1.37.0-0" .Capabilities.KubeVersion.Version)) -}}
+  {{- fail (printf "with IP targets, an update on Kubernetes %s needs the readiness gate: run kubectl label namespace %s %s=enabled. If Helm cannot see the namespace, as under Argo CD, then set devicesService.readinessGate=assumed" .Capabilities.KubeVersion.Version .Release.Namespace $label) -}}
 {{- end -}}
 {{- if $unsafe }}{{ max 300 .Values.minReadySeconds }}{{ else }}{{ .Values.minReadySeconds }}{{ end -}}
 {{- end -}}
