@@ -32,7 +32,8 @@ x-mounts:
 x-token: &token # for the commands that run in a container
   SLUICE_TOKEN_FILE: /run/passwords/admin-token
 
-x-database-image: &database-image docker.io/timescale/timescaledb:2.29.2-pg17
+# A later major version of PostgreSQL would not open existing volumes.
+x-database-image: &database-image docker.io/timescale/timescaledb:2.32.3-pg17
 
 services:
   n0:
@@ -114,7 +115,7 @@ services:
 
   prometheus:
     <<: *service
-    image: docker.io/prom/prometheus:v3.5.0
+    image: docker.io/prom/prometheus:v3.17.1
     depends_on:
       passwords: {condition: service_completed_successfully}
     ports: ["127.0.0.1:9090:9090"]

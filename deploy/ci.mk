@@ -39,5 +39,5 @@ ci-shipped: test-model test-timescale-wasm test-chart test-terraform
 # GitHub's runner has an older pg_dump than the server of the workflow, which would skip the test of dump and restore.
 runner-postgres-client:
 	sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
-	sudo apt-get install -y postgresql-client-17
-	echo /usr/lib/postgresql/17/bin >>"$${GITHUB_PATH:-/dev/stdout}"
+	sudo apt-get install -y postgresql-client-18
+	echo /usr/lib/postgresql/18/bin >>"$${GITHUB_PATH:-/dev/stdout}"

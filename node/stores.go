@@ -100,6 +100,11 @@ func Migrate(ctx context.Context, logger *slog.Logger, cfg Config) error {
 	return postgres.Migrate(ctx, logger, databaseConfig(&cfg))
 }
 
+// CheckDatabase is postgres.CheckVersion for the database of a configuration.
+func CheckDatabase(ctx context.Context, logger *slog.Logger, cfg Config, report func(step string, err error)) (version string, _ error) {
+	return postgres.CheckVersion(ctx, logger, databaseConfig(&cfg), report)
+}
+
 // ReviewMigration is a dry run of Migrate.
 func ReviewMigration(ctx context.Context, logger *slog.Logger, cfg Config) (postgres.MigrationReview, error) {
 	return postgres.ReviewMigration(ctx, logger, databaseConfig(&cfg))

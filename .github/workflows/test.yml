@@ -65,10 +65,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        version: [2.28.3, 2.29.2]
+        version: [2.29.2, 2.32.3]
     services:
       database:
-        image: timescale/timescaledb:${{ matrix.version }}-pg17
+        image: timescale/timescaledb:${{ matrix.version }}-pg18
         env: {POSTGRES_PASSWORD: test, TIMESCALEDB_TELEMETRY: "off", TS_TUNE_MAX_CONNS: "100"}
         ports: ["5432:5432"]
         options: --health-cmd "pg_isready -h 127.0.0.1" --health-interval 5s --health-retries 20

@@ -317,3 +317,20 @@ func TestRepeatsAreFoundAmongManyReadings(t *testing.T) {
 		t.Errorf("readings at the moments: %v, %v; want %v", got[:6], err, want[:6])
 	}
 }
+
+func TestADatabaseWithARetentionKeepsItsMinutesInTheUpgrade(t *testing.T) {
+	t.Parallel()
+	url := timescale(t)
+	cfg := config(url)
+	cfg.Retention = 90 * day
+	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	ask[int](t, url, "do $$ begin perform remove_retention_policy('telemetry_1m'); update sluice_schema_version set version = 35; end $$")
+	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	if n := one[int](t, url, "select count(*) from timescaledb_information.jobs where proc_name = 'policy_retention'"); n != 1 {
+		t.Errorf("%d retention policies, want only that of the readings", n)
+	}
+}

@@ -120,6 +120,8 @@ type Config struct {
 	// ManualMigrations leaves the schema to whoever calls Migrate: the DB waits,
 	// unhealthy, until the schema is there. For nodes whose role owns nothing.
 	ManualMigrations bool
+
+	schema string // replaces the search_path of URL, see CheckVersion
 }
 
 const (

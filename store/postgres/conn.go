@@ -38,6 +38,9 @@ func (c Config) parse() (ours, shared *pgx.ConnConfig, err error) {
 	if ours.RuntimeParams["application_name"] == "" {
 		ours.RuntimeParams["application_name"] = "sluice"
 	}
+	if c.schema != "" {
+		ours.RuntimeParams["search_path"] = c.schema
+	}
 	ours.OnNotice = noticed
 	shared = ours.Copy()
 	if ours.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {

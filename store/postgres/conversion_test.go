@@ -73,7 +73,8 @@ func TestDatabaseOfVersion10IsProtectedAndConverted(t *testing.T) {
 	if got := one[string](t, url, selectProtection); got != "0 unsafe, protected false" {
 		t.Errorf("after the job: %s", got)
 	}
-	if got := one[int](t, url, "select sum(rows) from sluice_conversions where converted is not null"); got != 3*18*40 {
+	tables := one[int](t, url, "select 3 - sluice_text_is_safe()::int") // device_changes may need no conversion
+	if got := one[int](t, url, "select sum(rows) from sluice_conversions where converted is not null"); got != tables*18*40 {
 		t.Errorf("%d rows were verified, want all", got)
 	}
 	if got := tableDigests(t, url); !slices.Equal(got, want) {
@@ -110,7 +111,9 @@ func TestConversionThatChangesRowsIsRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask[int](t, url, `create or replace function sluice_compress_chunk(target text, chunk regclass, period tstzrange) returns void
-		language plpgsql as $$ begin execute format('update %s set device_id = upper(device_id)', chunk); end $$`)
+		language plpgsql as $$ begin
+			if target <> 'device_changes' then execute format('update %s set device_id = upper(device_id)', chunk); end if;
+		end $$`)
 	const codeDataCorrupted = "XX001"
 	if _, err := session(t, url).Exec(t.Context(), "call sluice_compress(0, null)"); sqlState(err) != codeDataCorrupted {
 		t.Errorf("the job returned %v", err)

@@ -84,6 +84,9 @@ type DB struct {
 	inForce       atomic.Pointer[Limits] // see currentLimits
 	policiesStale bool                   // the keeper's: the limits have changed since it configured the jobs
 
+	checkedVersion atomic.Pointer[string] // see CheckVersion
+	serverVersion  atomic.Int64           // server_version_num
+
 	canaryOff atomic.Bool // set by tests that check the canary with a clock of their own
 }
 

@@ -82,5 +82,11 @@ func (db *DB) changePeriod() time.Duration { return max(frequentPeriod, 2*db.cfg
 
 // FrequentAttributes returns the numeric attributes that have recently added many rows to device_changes, sorted. It does not block.
 func (db *DB) FrequentAttributes() []string {
+	db.mu.Lock()
+	compressesWell := db.aggregates && atLeast(db.version, "2.30.2") // see sluice_text_is_safe
+	db.mu.Unlock()
+	if compressesWell && db.cfg.CompressAfter > 0 {
+		return nil
+	}
 	return db.changes.frequent(time.Now(), db.changePeriod())
 }

@@ -201,6 +201,9 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	if err := db.noteConflicts(ctx, c); err != nil {
 		return nil, err
 	}
+	if err := db.readCheckedVersion(ctx, c); err != nil {
+		return nil, err
+	}
 	if db.m.stranded.Set(0); stranded {
 		db.m.stranded.Set(1)
 		alarms = append(alarms, alarm.New(alarm.DatabaseRowsHidden, "", strandedAlarm))
@@ -215,6 +218,9 @@ func (db *DB) findAlarms(ctx context.Context, c *conn, m *monitor, now time.Time
 	jobs, err := pgx.CollectRows(rows, pgx.RowToStructByPos[job])
 	if err != nil || len(jobs) == 0 && !aggregates { // the Apache edition has no jobs
 		return alarms, err
+	}
+	if blocked, err := superuserAlarms(ctx, c); err != nil || len(blocked) > 0 { // it is the cause of all others
+		return append(alarms, blocked...), err
 	}
 	var scheduler bool
 	if err := c.QueryRow(ctx, selectScheduler).Scan(&scheduler); err != nil {

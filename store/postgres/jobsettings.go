@@ -24,9 +24,10 @@ const (
 			where s.setdatabase in (0, d.oid) and s.setrole in (0, t.relowner) and split_part(setting, '=', 1) = $1)`
 )
 
-// applyJobSettings keeps the jobs from blocking queries. A role that may not change the settings
+// applyJobSettings keeps the jobs from blocking queries, and turns off the features with wrong results. A role that may not change the settings
 // gets a warning.
-func (db *DB) applyJobSettings(ctx context.Context, tx pgx.Tx, r release) error {
+func (db *DB) applyJobSettings(ctx context.Context, tx pgx.Tx, version string) error {
+	r := parseRelease(version)
 	for _, s := range []struct {
 		name, value  string
 		database, on bool
@@ -35,6 +36,8 @@ func (db *DB) applyJobSettings(ctx context.Context, tx pgx.Tx, r release) error 
 		{"timescaledb.compress_truncate_behaviour", "truncate_or_delete", true, r >= releaseDeleteAfterCompression},
 		// A skip scan takes the first of a segment's overlapping batches, so DISTINCT ON returns the wrong row.
 		{"timescaledb.enable_compressed_skipscan", "off", true, r >= releaseDirectCompression && db.wantsBatches()},
+		{"timescaledb.enable_parallel_chunk_append", "off", true, r < releaseParallelExclusion},
+		{"timescaledb.enable_deferred_chunk_append", "off", true, version == repeatsRows},
 	} {
 		if !s.on {
 			continue

@@ -24,9 +24,11 @@ const (
 	// versionTable holds the number of the last migration.
 	versionTable = "sluice_schema_version"
 	// schemaVersion is that of the newest file in migrations.
-	schemaVersion = 35
+	schemaVersion = 36
 	// serverVersionMin is 14: the first with date_bin.
 	serverVersionMin = 140000
+	// newServerVersionMin is the oldest that pgx supports. Existing databases keep opening on an older one.
+	newServerVersionMin = 150000
 	// migrateTimeout bounds all migrations together, which no statement timeout
 	// does: an index over a large table takes its time.
 	migrateTimeout = time.Hour
@@ -173,6 +175,9 @@ func (db *DB) settle(ctx context.Context, c *conn, l layout) error {
 	if err == nil && l == layoutHypertable {
 		err = db.probeCatalogs(ctx, c)
 	}
+	if err == nil && l == layoutHypertable {
+		err = db.readCheckedVersion(ctx, c)
+	}
 	if err != nil {
 		return err
 	}
@@ -206,11 +211,12 @@ func (db *DB) examine(ctx context.Context, c *conn) (version int, err error) {
 	var standby, there bool
 	err = c.QueryRow(ctx, `select current_setting('server_version_num')::int, current_setting('server_encoding'),
 		pg_is_in_recovery(), to_regclass($1) is not null`, versionTable).Scan(&number, &encoding, &standby, &there)
+	db.serverVersion.Store(int64(number))
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("examine the server: %w", err)
-	case number < serverVersionMin:
-		return 0, fmt.Errorf("server version %d.%d is too old: version 14 or later is needed", number/10000, number%10000)
+	case number < serverVersionMin, number < newServerVersionMin && !there:
+		return 0, fmt.Errorf("server version %d.%d is too old: version 15 or later is needed", number/10000, number%10000)
 	case encoding != "UTF8":
 		return 0, fmt.Errorf("the database is encoded as %s: create it with encoding 'UTF8'", encoding)
 	case standby:

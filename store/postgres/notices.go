@@ -17,7 +17,11 @@ func (db *DB) Notices() (notices []string) {
 	db.mu.Unlock()
 	if version != "" && !db.trusts(version) {
 		notices = append(notices, fmt.Sprintf("database: this release was tested with TimescaleDB %s, but not with %s: %s",
-			strings.Join(testedVersions, " and "), version, versionRemedy(version)))
+			strings.Join(testedVersions, ", "), version, versionRemedy(version)))
+	}
+	if failsJobs(version, int(db.serverVersion.Load())) {
+		notices = append(notices, fmt.Sprintf("database: on this release of PostgreSQL, TimescaleDB %s records every job as failed: update it to %s",
+			version, testedVersions[0]))
 	}
 	if db.layouts().unsafe() {
 		notices = append(notices, "database: queries are slower while compressed chunks have text outside their segments: "+

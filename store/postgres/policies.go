@@ -99,14 +99,13 @@ const selectHistory = `select keep_minutes, coalesce(now() - greatest(expired_be
 		where a.view_schema = current_schema() and a.view_name = $1), coalesce((select prepared_rule from sluice_refresh), '0')
 	from ` + versionTable
 
-// keepsView is how long an aggregate is kept, 0 for ever. Minutes expire by default only where
-// they can be computed again from the readings.
+// keepsView is how long an aggregate is kept, 0 for ever.
 func (db *DB) keepsView(v aggregateView, h history) time.Duration {
 	if v.Step != time.Minute {
 		return db.currentLimits().Aggregates
 	}
 	keep := cmp.Or(db.currentLimits().Minutes, db.currentLimits().Aggregates)
-	if keep == 0 && db.Retention() == 0 && !h.keepMinutes {
+	if keep == 0 && !h.keepMinutes {
 		return minuteRetentionDefault
 	}
 	return keep
@@ -240,7 +239,7 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 		if _, err := tx.Exec(ctx, "update sluice_refresh set minutes_optional = $1 where minutes_optional <> $1", db.minutesOptional(h)); err != nil {
 			return fmt.Errorf("record whether minutes must be stored: %w", err)
 		}
-		if err := db.applyJobSettings(ctx, tx, c.timescale); err != nil {
+		if err := db.applyJobSettings(ctx, tx, c.version); err != nil {
 			return err
 		}
 		for _, v := range aggregateViews {

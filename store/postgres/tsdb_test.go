@@ -209,7 +209,8 @@ func TestTimescaleKeepsAggregatesAndPolicies(t *testing.T) {
 	if got, want := jobs(t, url), []string{
 		"policy_compression telemetry 168:00:00", "policy_compression telemetry_1h 24:00:00", "policy_compression telemetry_1m 24:00:00",
 		"policy_refresh_continuous_aggregate telemetry_1h 2136:00:00 02:00:00 00:30:00",
-		"policy_refresh_continuous_aggregate telemetry_1m 2136:00:00 00:02:00 00:01:00", "policy_retention telemetry 2160:00:00",
+		"policy_refresh_continuous_aggregate telemetry_1m 144:00:00 00:02:00 00:01:00", "policy_retention telemetry 2160:00:00",
+		"policy_retention telemetry_1m 168:00:00",
 	}; !slices.Equal(got, want) {
 		t.Errorf("jobs %q, want %q", got, want)
 	}
@@ -309,6 +310,7 @@ func changePolicies(t *testing.T, url string, cfg Config) {
 		{time.Hour, 0, 0, 0, day, []string{ // no shorter than the refresh of the hours allows
 			"policy_refresh_continuous_aggregate telemetry_1h 04:30:00 02:00:00 00:30:00",
 			"policy_refresh_continuous_aggregate telemetry_1m 04:30:00 00:02:00 00:01:00", "policy_retention telemetry 06:00:00",
+			"policy_retention telemetry_1m 168:00:00",
 		}, "1 day"},
 		{0, 0, 0, 0, 0, []string{
 			"policy_refresh_continuous_aggregate telemetry_1h - 02:00:00 00:30:00", "policy_refresh_continuous_aggregate telemetry_1m 144:00:00 00:02:00 00:01:00",

@@ -45,7 +45,11 @@ func TestForeignKeysToDevicesRefuseNoNewDevice(t *testing.T) {
 				t.Errorf("%s, keys known %t: %d dead letters and %d readings, want 0 and 1200", name, known, letters, rows)
 			}
 			deletion := telemetry.Deletion{Device: "sensor-00001", Index: 9, Received: t0 + hour, At: t0 + hour}
-			if err := f.db.Delete(t.Context(), 5, []telemetry.Deletion{deletion}, 9); err != nil {
+			err := f.db.Delete(t.Context(), 5, []telemetry.Deletion{deletion}, 9)
+			for attempt := 0; sqlState(err) == codeSerialization && attempt < 10; attempt++ { // a job has compressed the chunk meanwhile
+				err = f.db.Delete(t.Context(), 5, []telemetry.Deletion{deletion}, 9)
+			}
+			if err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

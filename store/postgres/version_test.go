@@ -16,6 +16,7 @@ func TestOnlyTheAcceptedVersionIsTrusted(t *testing.T) {
 	}{
 		{"", testedVersions[0], true}, {"", "2.30.2", false}, {"2.30.2", "2.30.2", true}, {"2.30.2", "2.30.3", false},
 		{"2.30.2", testedVersions[0], true}, {"2.28.1", "2.28.1", false}, {"", "", false},
+		{"", "2.32.9", true}, {"", "2.29.3", true}, {"", "2.32.2", false}, {"", "2.33.0", false}, {"2.30.0", "2.30.0", false},
 	} {
 		db := &DB{cfg: Config{AcceptedVersion: c.accepted}, version: c.running}
 		if got := db.trusts(c.running); got != c.want || c.running != "" && (len(db.Notices()) == 0) != c.want {
@@ -23,12 +24,24 @@ func TestOnlyTheAcceptedVersionIsTrusted(t *testing.T) {
 		}
 	}
 	for version, want := range map[string]string{
-		"2.30.2": "", "3.0.0": "", "2.100.0": "", "2.28.1": "lose", "2.9.30": "lose", "2.30": "exact", "latest": "exact", "2.30.x": "exact",
+		"2.30.2": "", "3.0.0": "", "2.100.0": "", "2.28.1": "lose", "2.9.30": "lose", "2.30.0": "repeat", "2.30": "exact", "latest": "exact", "2.30.x": "exact",
 	} {
 		cfg := config("postgres://h/x")
 		cfg.AcceptedVersion = version
 		if err := cfg.Validate(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", version, err, want)
+		}
+	}
+}
+
+func TestVersionsThatFailTheirJobsAreNamed(t *testing.T) {
+	for _, c := range []struct {
+		version string
+		server  int
+		want    bool
+	}{{"2.29.2", 180007, true}, {"2.29.2", 180006, false}, {"2.29.3", 180007, false}, {"2.32.0", 170012, true}, {"2.32.3", 180009, false}, {"", 180007, false}} {
+		if got := failsJobs(c.version, c.server); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }
@@ -45,7 +58,7 @@ func TestAcceptedVersionGetsBatches(t *testing.T) {
 		cfg.AcceptedVersion = accepted
 		f.db = open(t, cfg)
 		f.addWindow(messages(batchRowsMin, store.HourOf(time.Now().UnixMicro())+int64(i)*minute)...)
-		named := slices.ContainsFunc(f.db.Notices(), func(text string) bool { return strings.Contains(text, "store.accept_timescaledb: "+version) })
+		named := slices.ContainsFunc(f.db.Notices(), func(text string) bool { return strings.Contains(text, "sluice database check") })
 		if err := f.db.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -19,24 +19,54 @@ type DatabaseCmd struct {
 	Move      databaseMoveCmd      `cmd:"" role:"admin" help:"Move a running cluster from the embedded store to PostgreSQL or TimescaleDB."`
 	DraftView databaseDraftViewCmd `cmd:"" role:"viewer" help:"Print the setting of a wide SQL view for the stored sensors of some devices."`
 	Migrate   databaseMigrateCmd   `cmd:"" help:"Create or update the tables and TimescaleDB jobs as their owner; for use with store.manual_migrations."`
+	Check     databaseCheckCmd     `cmd:"" help:"Test a newer version of TimescaleDB in a scratch schema, and let the nodes write compressed batches to it."`
 }
 
-type databaseMigrateCmd struct {
+// ownerFlags select the database of a node, with the role that owns its tables.
+type ownerFlags struct {
 	File     string `arg:"" type:"path" help:"Configuration file (YAML) of a node."`
 	Database string `help:"postgres:// URL for the role that owns the tables; default: store.database."`
-	DryRun   bool   `help:"Change nothing. List the pending migrations, and the objects of users that they, the retention or the tier affect."`
 }
 
-func (c *databaseMigrateCmd) Run(ctx context.Context) error {
-	cfg, err := node.LoadConfig(c.File, os.Environ(), nil)
+func (f *ownerFlags) load() (node.Config, error) {
+	cfg, err := node.LoadConfig(f.File, os.Environ(), nil)
+	cfg.Store.Database = cmp.Or(f.Database, cfg.Store.Database)
+	if err == nil && cfg.Store.Database == "" {
+		err = errors.New("no database configured: set store.database, or pass the owner's URL with --database")
+	}
+	return cfg, err
+}
+
+type databaseCheckCmd struct{ ownerFlags }
+
+func (c *databaseCheckCmd) Run(ctx context.Context) error {
+	cfg, err := c.load()
 	if err != nil {
 		return err
 	}
-	if c.Database != "" {
-		cfg.Store.Database = c.Database
+	version, err := node.CheckDatabase(ctx, slog.New(slog.DiscardHandler), cfg, func(step string, err error) {
+		if err != nil {
+			fmt.Fprintf(output.Stdout, "FAILED  %s: %s\n", step, output.Printable(err.Error()))
+		} else {
+			fmt.Fprintln(output.Stdout, "ok     ", step)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("database: %w", err)
 	}
-	if cfg.Store.Database == "" {
-		return errors.New("no database configured: set store.database, or pass the owner's URL with --database")
+	fmt.Fprintf(output.Stdout, "TimescaleDB %s has passed, and the nodes now trust it and its patch releases\n", version)
+	return nil
+}
+
+type databaseMigrateCmd struct {
+	ownerFlags
+	DryRun bool `help:"Change nothing. List the pending migrations, and the objects of users that they, the retention or the tier affect."`
+}
+
+func (c *databaseMigrateCmd) Run(ctx context.Context) error {
+	cfg, err := c.load()
+	if err != nil {
+		return err
 	}
 	if c.DryRun {
 		return reviewMigration(ctx, &cfg)
