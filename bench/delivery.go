@@ -69,6 +69,7 @@ func deliver(ctx context.Context, load Load, patience time.Duration) (map[string
 	return got, err
 }
 
+// Subscribe subscribes with QoS 1, and waits for the SUBACK.
 func (p *Publisher) Subscribe(filter string) error {
 	if _, err := p.Write(mqtt.V311.Subscribe(1, filter)); err != nil {
 		return err

@@ -65,6 +65,7 @@ type FailoverKill struct {
 }
 
 const (
+	// ClusterNodes is the size of a cluster under test.
 	ClusterNodes  = 3
 	failoverPause = 20 * time.Millisecond // between two publishes of a client: the resolution of a gap
 	// failoverWatch is how long a kill is watched, a multiple of the bound.
@@ -171,6 +172,7 @@ func RunFailover(ctx context.Context, cfg FailoverConfig) (out *Failover, err er
 	return out, nil
 }
 
+// HistoriesOf returns the history of each client.
 func HistoriesOf(clients []*watcher) (out []History) {
 	for _, w := range clients {
 		out = append(out, w.History())

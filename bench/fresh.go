@@ -84,6 +84,7 @@ func FreshCluster(ctx context.Context, dir string, opts devcluster.Options) (*de
 	return c, stop, nil
 }
 
+// MQTTAddrs returns the MQTT address of each node.
 func MQTTAddrs(c *devcluster.Cluster) []string {
 	var out []string
 	for _, n := range c.Nodes() {

@@ -26,6 +26,7 @@ type Observation struct {
 	SnapshotBytes, snapshots     float64
 }
 
+// Observe samples the resource use and the metrics of all nodes.
 func Observe(ctx context.Context, c *devcluster.Cluster) (o Observation, err error) {
 	for _, n := range c.Nodes() {
 		cpu, err := CPUOf(n.PID)
@@ -122,6 +123,7 @@ type Profiled struct {
 	Err    error
 }
 
+// ProfileAll takes a CPU profile of all nodes in the background.
 func ProfileAll(ctx context.Context, c *devcluster.Cluster, d time.Duration) chan Profiled {
 	out := make(chan Profiled, 1)
 	go func() {
@@ -181,7 +183,7 @@ func fetchProfile(ctx context.Context, addr string, d time.Duration) (*profile.P
 
 const stageFlush = "flush (decode, sort, segments)"
 
-// The stages of a message, in its order.
+// StageOrder lists the stages of a message.
 var StageOrder = []string{
 	"broker (sockets, MQTT)", "parse", "gather and encode block", "transport", "raft", "log (write, fsync)",
 	"apply (dedup, state)", "detectors", stageFlush, "runtime (GC, scheduler)", "other",

@@ -27,8 +27,10 @@ type Publisher struct {
 	lastAck time.Time
 }
 
+// DialMax bounds a connection attempt and a subscription.
 const DialMax = 10 * time.Second
 
+// Dial connects a publisher.
 func Dial(ctx context.Context, addr, client string) (*Publisher, error) {
 	return Login{}.dial(ctx, addr, client)
 }
@@ -58,6 +60,7 @@ func (l Login) dial(ctx context.Context, addr, client string) (*Publisher, error
 	return p, nc.SetDeadline(time.Time{})
 }
 
+// Stop closes the connection.
 func (p *Publisher) Stop() { _ = p.Close() } // the broker has answered all that matters
 
 // ReadAck waits for the next PUBACK and returns its packet id.

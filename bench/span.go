@@ -49,6 +49,7 @@ type Gaps struct {
 	Max   float64 `json:"max_ms"`
 }
 
+// GapsOf summarizes some durations, which it sorts.
 func GapsOf(ds []time.Duration) Gaps {
 	if len(ds) == 0 {
 		return Gaps{}
@@ -65,10 +66,13 @@ func GapsTable(r *report.Report, title string, loadBefore, loadAfter float64) *r
 	return t
 }
 
+// Row adds the summary to a table.
 func (g Gaps) Row(t *report.Table, name string) { t.Row(name, g.Count, g.P50, g.P90, g.P99, g.Max) }
 
+// Milliseconds converts a duration, to the microsecond.
 func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
+// FormatMillis formats milliseconds with their unit.
 func FormatMillis(v float64) string { return report.Number(v) + " ms" }
 
 // extend gives each line its next value.

@@ -205,4 +205,5 @@ func (s sums) differ(got sums) error {
 // DrainPollInterval is how often it is looked whether a backlog has gone.
 const DrainPollInterval = 250 * time.Millisecond
 
+// ReadingsPerMessage is the number of sensors in a generated message.
 const ReadingsPerMessage = 4

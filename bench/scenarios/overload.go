@@ -63,7 +63,7 @@ func RunOverload(ctx context.Context, o Overload, seed uint64) (*Overloaded, err
 		return nil, err
 	}
 	l := bench.Gaps{Count: int(res.Acked), P50: bench.Quantile(res.Latency, 50), P90: bench.Quantile(res.Latency, 90), P99: bench.Quantile(res.Latency, 99), Max: bench.Quantile(res.Latency, 100)}
-	return &Overloaded{Rate: res.Rate(), Latency: l, Subscribers: o.Subscribers, Cut: slow.end(), Checks: report.Checks{bench.Tally{res.Published, res.Acked}.Answered()}}, nil
+	return &Overloaded{Rate: res.Rate(), Latency: l, Subscribers: o.Subscribers, Cut: slow.end(), Checks: report.Checks{bench.Tally{Sent: res.Published, Acked: res.Acked}.Answered()}}, nil
 }
 
 // overload is the process.

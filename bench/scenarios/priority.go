@@ -111,7 +111,7 @@ func RunPriority(ctx context.Context, cfg PriorityConfig) (out *Priority, err er
 	lost, sent := out.Idle.Commands.Lost+out.Loaded.Commands.Lost, out.Idle.Commands.Sent+out.Loaded.Commands.Sent
 	out.Checks = report.Checks{
 		{Name: "Every acknowledged command reaches its device", Passed: lost == 0, Detail: fmt.Sprintf("%d sent, %d lost", sent, lost)},
-		bench.Tally{acked, acked}.Ledger(ctx, c),
+		bench.Tally{Sent: acked, Acked: acked}.Ledger(ctx, c),
 	}
 	return out, err
 }

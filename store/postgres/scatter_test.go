@@ -69,7 +69,7 @@ func TestScatteredChunksRaiseAnAlarmThatNamesTheDevice(t *testing.T) {
 		for _, want := range []bool{true, false} {
 			alarms, err := db.findAlarms(ctx, c, &monitor{}, time.Now())
 			if err != nil || strings.Contains(strings.Join(alarm.Texts(alarms), "\n"), "readings of drifter") != want {
-				t.Errorf("got the alarms %q, %v; want one for the device: %v", alarms, err, want)
+				t.Errorf("got the alarms %v, %v; want one for the device: %v", alarms, err, want)
 			}
 			if _, err := c.Exec(ctx, "update telemetry set received = received - interval '2 days'"); err != nil {
 				return err

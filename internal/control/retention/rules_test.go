@@ -123,6 +123,6 @@ func TestRuleBeyondALoweredLimitRaisesAnAlarm(t *testing.T) {
 	w := New(slog.New(slog.DiscardHandler), Config{Limit: 30 * day})
 	err := w.Use(map[string]string{Kind: Rules{{}: days(30), {Sensor: "t"}: days(31)}.Text()})
 	if got := w.Alarms(); err != nil || len(got) != 1 || !strings.Contains(got[0].Text, `sensor "t" is 31d`) {
-		t.Errorf("alarms %q: %v", got, err)
+		t.Errorf("alarms %v: %v", got, err)
 	}
 }

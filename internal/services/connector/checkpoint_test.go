@@ -188,7 +188,7 @@ func TestWorkQueueRaisesAnAlarmAfterARestoreButNotAfterACrash(t *testing.T) {
 		n.set(v1.ConnectorSource, in.cfg)
 		n.awaitRecords(1)
 		if got := n.Alarms(); (len(got) > 0) != (cluster == restoredCluster) {
-			t.Errorf("cluster %s: got alarms %q", cluster.ID, got)
+			t.Errorf("cluster %s: got alarms %v", cluster.ID, got)
 		}
 		n.disown()
 	}

@@ -166,7 +166,7 @@ func (n *testNode) awaitAlarm(text string) {
 func (n *testNode) wantNoTrouble() {
 	n.t.Helper()
 	if s := n.awaitRecords(0); s.LastError != "" || len(n.Alarms()) > 0 {
-		n.t.Errorf("got status %+v and alarms %q", s, n.Alarms())
+		n.t.Errorf("got status %+v and alarms %v", s, n.Alarms())
 	}
 }
 

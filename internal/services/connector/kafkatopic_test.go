@@ -48,7 +48,7 @@ func TestKafkaSourceReadsAroundAnOfflinePartition(t *testing.T) {
 	n.awaitRecords(1)
 	n.awaitNotice("partition 1")
 	if alarms := n.running()[0].alarms(time.Now().Add(alarmAfter)); len(alarms) != 1 || !strings.Contains(alarms[0].Text, "partition 1") {
-		t.Errorf("alarms: %q", alarms)
+		t.Errorf("alarms: %v", alarms)
 	}
 	healed.Store(true)
 	n.await("the partition is read", func(s v1.ConnectorStatus) bool { return s.Records == 2 && s.Notice == "" })

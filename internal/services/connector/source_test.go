@@ -77,7 +77,7 @@ func TestKafkaSourceCommitsOnlyDurableRecords(t *testing.T) {
 	first.awaitError("the disk is full")
 	w := first.running()[0]
 	if now, later := w.alarms(w.started), w.alarms(time.Now().Add(alarmAfter)); len(now) != 0 || len(later) != 1 || !strings.Contains(later[0].Text, "source test has been failing") {
-		t.Errorf("got alarms %q at once and %q later", now, later)
+		t.Errorf("got alarms %v at once and %v later", now, later)
 	}
 	first.disown()
 
@@ -112,7 +112,7 @@ func TestKafkaSourceReportsExpiredRecords(t *testing.T) {
 	n.owns.Store(true)
 	n.awaitRecords(2)
 	if got := n.Alarms(); len(got) != 1 || !strings.Contains(got[0].Text, "offsets 1 to 2 of partition 0") {
-		t.Errorf("got alarms %q", got)
+		t.Errorf("got alarms %v", got)
 	}
 }
 

@@ -91,10 +91,7 @@ def messages(frame: pd.DataFrame, attributes: list[str], result: WriteResult) ->
     first = current = None
     for label, *cells in frame.itertuples(name=None):
         row = {name: cell for name, cell in zip(columns, cells, strict=True) if _present(cell)}
-        if not long:
-            values = {name: row.get(name) for name in sensors}
-        else:
-            values = {str(row["sensor"]): row.get("text", row.get("value"))}
+        values = {str(row["sensor"]): row.get("text", row.get("value"))} if long else {name: row.get(name) for name in sensors}
         key = row["device_id"], row["time"]
         for sensor, value in values.items():
             value = float(value) if isinstance(value, Decimal) else value
