@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -64,6 +65,26 @@ func TestAcceptedVersionGetsBatches(t *testing.T) {
 		}
 		if rows := heapRows(t, url, "telemetry"); rows != 1200*batchRowsMin || named != (accepted == "") {
 			t.Errorf("accepted %q: %d uncompressed rows, remedy named %t; want only the rows of the first window", accepted, rows, named)
+		}
+	}
+}
+
+func TestOneAlarmNamesASuperuserWhoseJobsCannotRun(t *testing.T) {
+	t.Parallel()
+	url := asAdmin(t, ownedDatabase(t))
+	db := open(t, config(url))
+	eventually(t, "the database is ready", func() bool { return db.Health() == nil })
+	for _, owner := range []string{"columnar_owner", "current_user"} {
+		ask[int](t, url, "alter database "+one[string](t, url, "select quote_ident(current_database())")+" owner to "+owner)
+		err := db.withConn(t.Context(), db.reads, func(ctx context.Context, c *conn, _ string) error {
+			alarms, err := superuserAlarms(ctx, c)
+			if want := owner != "current_user" && atLeast(c.version, blocksSuperuserJobs); (len(alarms) == 1) != want {
+				t.Errorf("the owner is %s: got %v", owner, alarms)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
 }

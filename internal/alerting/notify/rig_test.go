@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptrace"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,12 +37,15 @@ import (
 type testCluster struct {
 	*testing.T
 	shards []*alertlog.Local
+	dir    string
+	stops  map[telemetry.NodeID]func()
 
 	mu         sync.Mutex
 	state      *meta.State
 	leader     telemetry.NodeID
 	downShards map[telemetry.ShardID]bool
 	alarms     []alarm.Alarm
+	suspected  alarm.Code
 	respond    func(*posted) int // the status; 0 never responds
 	header     http.Header       // of every response
 	requests   int
@@ -69,6 +73,7 @@ func inCluster(t *testing.T, test func(*testCluster, *Service), receivers ...str
 			texts[fmt.Sprint("r", i)], _ = receiverOf(t, `{"url":"http://127.0.0.1/r%d",%s}`, i, fields).seal(testKeys)
 		}
 		c := &testCluster{T: t, leader: "n0", downShards: map[telemetry.ShardID]bool{}, respond: always(200)}
+		c.dir, c.stops = t.TempDir(), map[telemetry.NodeID]func(){}
 		c.state = &meta.State{Shards: 3, Feature: feature.Latest, Settings: map[string]meta.Documents{receiversKind: {Version: 1, Texts: texts}}}
 		for range c.state.Shards {
 			c.shards = append(c.shards, alertlog.NewLocal(time.Now))
@@ -89,13 +94,21 @@ func (c *testCluster) start(id telemetry.NodeID) *Service {
 		Settings: settings.New(logger, node, c.propose, AlarmsKind(), BudgetsKind(), SilencesKind()),
 		Alarms:   func(context.Context) ([]alarm.Alarm, error) { return read(c, &c.alarms), nil },
 		StandsIn: func() bool { return id == "n1" },
+
+		Suspected:   func(_ context.Context, code alarm.Code) bool { return read(c, &c.suspected) == code },
+		UnsavedFile: filepath.Join(c.dir, string(id)),
 	})
 	for _, r := range s.config().receivers {
 		r.client.Transport = c
 	}
 	var running sync.WaitGroup
-	running.Go(func() { s.Run(c.Context()) })
-	c.Cleanup(running.Wait)
+	ctx, cancel := context.WithCancel(c.Context())
+	running.Go(func() { s.Run(ctx) })
+	c.stops[id] = func() {
+		cancel()
+		running.Wait()
+	}
+	c.Cleanup(c.stops[id])
 	return s
 }
 
