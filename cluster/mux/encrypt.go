@@ -29,7 +29,8 @@ func (h *handshake) encrypt(nc net.Conn) (net.Conn, error) {
 	if _, secure := nc.(*tls.Conn); secure || !h.peerEncrypts() {
 		return nc, nil
 	}
-	own, other, begin := "acceptor", "dialer", tls.Server
+	own, other := "acceptor", "dialer"
+	begin := tls.Server
 	if h.dialed {
 		own, other = other, own
 		begin = tls.Client

@@ -51,7 +51,7 @@ func TestEveryReaderReturnsTextsOfAnyVariety(t *testing.T) {
 		var body strings.Builder
 		for i := range 3000 {
 			want = append(want, fmt.Sprintf("P-%04d", i*7919%3000))
-			fmt.Fprintf(&body, `{"device_id":"press","timestamp":%d,"sensors":{"torque":%d,"part_id":%q}}`+"\n", 946_000_000+i, i, want[i])
+			fmt.Fprintf(&body, `{"device_id":"press","timestamp":%d,"sensors":{"torque":%d,"part_id":%q}}`+"\n", 947_000_000+i, i, want[i])
 		}
 		if response := post(t, c, body.String()); strings.Contains(response, "reason") {
 			t.Errorf("response: %.300s", response)

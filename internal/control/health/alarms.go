@@ -77,7 +77,9 @@ func (a *Alarms) RegisterCause(code alarm.Code, holds func() bool) {
 // Report asks the sources.
 func (a *Alarms) Report() (r Report) {
 	a.mu.Lock()
-	sources, suspicions, duties := a.sources, a.suspicions, a.duties
+	sources := a.sources
+	suspicions := a.suspicions
+	duties := a.duties
 	a.mu.Unlock()
 	before := duties()
 	var raised []alarm.Alarm

@@ -39,7 +39,9 @@ func (r *Request) ReadOptions(in *wire.Reader) {
 	r.Include = telemetry.Quality(in.Byte())
 	r.Details = in.Bool()
 	flags := in.Byte()
-	r.Rollups, r.Pieces, r.MainlyRollups = flags&1 != 0, flags&2 != 0, flags&flagMainlyRollups != 0
+	r.Rollups = flags&1 != 0
+	r.Pieces = flags&2 != 0
+	r.MainlyRollups = flags&flagMainlyRollups != 0
 	r.Memory = int(in.Uint())
 }
 

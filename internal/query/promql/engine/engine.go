@@ -50,7 +50,7 @@ var DefaultLimits = Limits{
 const timeoutFactor = 4
 
 // Version is the Prometheus release that the engine comes from. Clients derive the supported features from it.
-const Version = "3.17.0"
+const Version = "3.17.1"
 
 // subqueryStep is the default resolution of a subquery, as with Prometheus' default evaluation interval.
 const subqueryStep = time.Minute
