@@ -50,10 +50,10 @@ func (x *restore) sortOut(acts []audit.Record) (repeated []repetition, left []au
 }
 
 // repeater returns the call that repeats a change, or nil, and whether that call repeats all of it. It deletes no rows from a
-// database that is ahead of the backup, which may have rows that arrived after the deletion.
+// database that is ahead of the backup, which may have rows that arrived after the deletion. For that reason, a second run only revokes.
 func (x *restore) repeater(act *audit.Record) (run func(context.Context) error, complete bool) {
 	w := x.Withdrawer
-	if w == nil || act.Outcome != audit.Done {
+	if w == nil || act.Outcome != audit.Done || x.again && strings.HasPrefix(act.Action, "delete-") {
 		return nil, false
 	}
 	with := func(call func(context.Context, string) error) func(context.Context) error {

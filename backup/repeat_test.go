@@ -51,12 +51,14 @@ func TestRestoreRepeatsLaterWithdrawals(t *testing.T) {
 		stored []telemetry.Watermarks
 		want   []string
 		left   int
+		again  bool
 	}{
-		{nil, []string{"credential stuck ab12", "device newer", "data meter", "readings pump v", "token leaver"}, 2},
-		{[]telemetry.Watermarks{ahead}, []string{"credential stuck ab12", "device newer", "device meter", "token leaver"}, 4},
+		{nil, []string{"credential stuck ab12", "device newer", "data meter", "readings pump v", "token leaver"}, 2, false},
+		{nil, []string{"credential stuck ab12", "token leaver"}, 5, true},
+		{[]telemetry.Watermarks{ahead}, []string{"credential stuck ab12", "device newer", "device meter", "token leaver"}, 4, false},
 	} {
 		w := &withdrawn{}
-		x := &restore{RestoreOptions: RestoreOptions{Withdrawer: w}, m: &Manifest{}, stored: c.stored}
+		x := &restore{RestoreOptions: RestoreOptions{Withdrawer: w}, m: &Manifest{}, stored: c.stored, again: c.again}
 		x.m.Shards = slices.Grow(x.m.Shards, 1)[:1]
 		list, left := x.sortOut(acts)
 		err := repeat(t.Context(), list)

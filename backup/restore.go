@@ -75,6 +75,7 @@ type restore struct {
 	target Target
 	logs   *spool
 	stored []telemetry.Watermarks // nil without a database
+	again  bool                   // the cluster has been restored before, and may have served since
 
 	ended     atomic.Int64 // commands
 	hold      int64        // see transfer.Plan
@@ -109,6 +110,9 @@ func (r *Repository) Restore(ctx context.Context, m *Manifest, target Target, op
 	x := &restore{RestoreOptions: opt, repo: r, m: m, target: target, stored: plan.Stored, misplaced: make([]string, len(m.Shards))}
 	out = Restored{Cluster: plan.Cluster, Nodes: plan.Nodes, Before: plan.Done}
 	var repeated []repetition
+	if x.again = plan.Done; x.again && !opt.Isolated { // the earlier run may have ended before its repetitions
+		out.Undone, repeated = x.undone(ctx)
+	}
 	if !plan.Done {
 		if err := x.skipRowless(ctx); err != nil {
 			return out, err
