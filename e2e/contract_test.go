@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -58,6 +59,9 @@ func awaitReadings(t *testing.T, n *devcluster.Node, device string, want []strin
 	var got []string
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		stored, err := readings(t.Context(), n, device)
+		if errors.Is(err, v1.ErrUnavailable) { // the node has just started
+			continue
+		}
 		if err != nil {
 			t.Fatalf("read %s on %s: %v", device, n.ID, err)
 		}

@@ -44,7 +44,7 @@ func TestStoredRulesOfAllFormsCanBeManaged(t *testing.T) {
 		mustAsk(c, "the export is applied without a change", func(ctx context.Context, cl *client.Client) error {
 			exported, err := cl.Settings(ctx, "rule")
 			if err != nil || len(exported) != len(stored) {
-				return fmt.Errorf("exported %s: %w", exported, err)
+				return fmt.Errorf("exported %v: %w", exported, err)
 			}
 			result, err := cl.Apply(ctx, v1.ApplyRequest{Settings: exported})
 			if len(result.Changes) > 0 {

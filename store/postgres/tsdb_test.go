@@ -403,7 +403,7 @@ func TestTimescaleLeastPrivilege(t *testing.T) {
 	if err := Migrate(t.Context(), quiet(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if got := jobs(t, url); len(got) != 6 {
+	if got := jobs(t, url); len(got) != 7 {
 		t.Errorf("jobs %q", got)
 	}
 	for _, grant := range grants(t) {
