@@ -60,6 +60,7 @@ func (n *node) addAlarms() {
 		singleAlarm(alarm.DatabaseDown, n.stores.alarm),
 	)
 	n.alarms.RegisterCause(alarm.HeadroomLow, n.headroom.Scarce)
+	n.alarms.RegisterCause(alarm.MigrationStalled, n.migration.Waiting)
 	n.alarms.RegisterCause(alarm.CleanupFailing, n.cleanup.Failing)
 	n.alarms.RegisterCause(alarm.RetentionFailing, n.retention.Failing)
 }

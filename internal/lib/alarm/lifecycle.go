@@ -10,7 +10,7 @@ var recalls = map[Code]time.Duration{
 	CleanupFailing:     2 * time.Minute,
 	DatabaseOverloaded: 4 * time.Minute,
 	HeadroomLow:        3 * time.Minute,
-	MigrationStalled:   90 * time.Second,
+	MigrationStalled:   20 * time.Second,
 	ModelStale:         time.Hour,
 	PeersFailing:       90 * time.Second,
 	ReceiverFailing:    time.Minute,

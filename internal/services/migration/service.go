@@ -222,6 +222,13 @@ func (s *Service) setWaiting(obstacle error) {
 	s.waiting = obs.OneLine(obstacle.Error())
 }
 
+// Waiting reports whether the migration makes no progress, however briefly.
+func (s *Service) Waiting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting != ""
+}
+
 // Alarms reports a migration that has failed or makes no progress.
 func (s *Service) Alarms() []string {
 	if r := s.record(); r.Phase == v1.MigrationFailed {
