@@ -12,6 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/deploy/test/engine"
 )
 
@@ -71,6 +72,21 @@ func TestUpToTheFirstRows(t *testing.T) {
 	s.Run(t, "podman", "healthcheck", "run", "sluice-n0-1")
 	engine.Has(t, s.Run(t, "podman", "top", "sluice-n0-1", "huser"), "65532")
 	engine.Has(t, s.compose(t, "exec", "-T", "n0", "/sluice", "version", "--json"), s.Run(t, "git", "rev-parse", "HEAD"))
+}
+
+func TestTheStackBeginsClosed(t *testing.T) {
+	s := read(t)
+	s.ownToken = true
+	s.start(t, "", "prometheus")
+	engine.Has(t, s.compose(t, "exec", "-T", "n0", "/sluice", "cluster", "security"), "the cluster is closed")
+	engine.Has(t, s.compose(t, "logs", "init"), "sluice device register")
+	answers(t, "http://127.0.0.1:8081/api/v1/devices", "a token is required")
+	if stranger, err := bench.Dial(t.Context(), brokers[0], "stranger"); err == nil {
+		stranger.Stop()
+		t.Error("a device without credentials has connected")
+	}
+	s.compose(t, "exec", "-T", "n0", "/sluice", "simulate", "--duration", "2s")
+	s.prometheusFinds(t, `count(up == 1) == 3`)
 }
 
 func TestDrillTheDocumentedStackIsClosed(t *testing.T) {

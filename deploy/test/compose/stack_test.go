@@ -36,6 +36,7 @@ type stack struct {
 	model
 	services []string
 	api      *client.Client
+	ownToken bool // api needs the token that the stack generates
 }
 
 var brokers = []string{"127.0.0.1:1883", "127.0.0.1:1884", "127.0.0.1:1885"}
@@ -93,6 +94,9 @@ func (s *stack) up(t *testing.T) {
 	s.compose(t, append([]string{"up", "--detach", "--no-build", "--pull", "never"}, s.services...)...)
 	if code := s.Run(t, "podman", "wait", "sluice-init-1"); code != "0" {
 		t.Fatalf("init has ended with %s", code)
+	}
+	if s.ownToken {
+		s.api = s.api.WithToken(s.Run(t, "podman", "exec", "sluice-timescaledb-1", "cat", "/run/passwords/admin-token"))
 	}
 	engine.Healthy(t, s.api)
 }
