@@ -69,7 +69,13 @@ func TestRaiseSurvivesAnAbsentNodeKillsAndAResize(t *testing.T) {
 			}
 			killWhenLogged(t, r.dir, "raising the feature level", func() []*devcluster.Node { return add("b") })
 			killWhenLogged(t, r.dir, "leading shard", restart) // before or after its feature entries
-			awaitReleaseReadings(t, restart())
+			for _, n := range restart() {
+				testenv.Eventually(t, n.ID+" answers queries", func() error {
+					_, err := readings(t.Context(), n, "press-0")
+					return err
+				})
+			}
+			awaitReleaseReadings(t, c.Nodes())
 			if st, err := status(t, c.Nodes()...); err != nil || st.FeatureLevel != feature.Minimum {
 				t.Fatalf("without n2, the level is %d, want %d: %v", st.FeatureLevel, feature.Minimum, err)
 			}
