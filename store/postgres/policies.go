@@ -255,6 +255,11 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 				return fmt.Errorf("%s of %s: %w", p.proc, p.rel, err)
 			}
 		}
+		if h.release >= releaseDirectCompression {
+			if _, err := tx.Exec(ctx, postponeCompressionPolicies, tableNames[:]); err != nil {
+				return fmt.Errorf("postpone the compression policies: %w", err)
+			}
+		}
 		if _, err := tx.Exec(ctx, scheduleMaintenance); err != nil {
 			return err
 		}
@@ -264,6 +269,12 @@ func (db *DB) applyPolicies(ctx context.Context, c *conn, aggregates bool) error
 		return nil
 	})
 }
+
+// postponeCompressionPolicies leaves the tables to sluice_compress, which reads its age limit from these policies. A run of theirs would
+// hide rows from a report or dump that has already begun. They stay scheduled, because version 1.3 raises an alarm for a paused job.
+const postponeCompressionPolicies = `select alter_job(job_id, next_start => now() + interval '100 years') from timescaledb_information.jobs
+	where proc_name = 'policy_compression' and hypertable_schema = current_schema() and hypertable_name = any($1)
+		and (next_start > now() + interval '50 years') is not true and pg_has_role(owner::oid, 'usage')`
 
 const aggregateProc = "sluice_aggregate"
 

@@ -88,3 +88,16 @@ func TestOneAlarmNamesASuperuserWhoseJobsCannotRun(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheJobThatYieldsCompressesTheTables(t *testing.T) {
+	t.Parallel()
+	url := native(t)
+	if err := Migrate(t.Context(), quiet(), adaptive(url)); err != nil {
+		t.Fatal(err)
+	}
+	got := ask[string](t, url, `select hypertable_name::text from timescaledb_information.jobs
+		where proc_name = 'policy_compression' and scheduled and next_start > now() + interval '1 year' order by 1`)
+	if want := []string{"telemetry", "telemetry_marked"}; !slices.Equal(got, want) {
+		t.Errorf("the policies of %q are postponed, want those of %q", got, want)
+	}
+}
