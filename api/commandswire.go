@@ -15,22 +15,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
-const (
-	// CommandTimeoutDefault is how long a command is open whose sender says nothing.
-	CommandTimeoutDefault = time.Hour
-	// writeTimeoutDefault outlasts a reconnect, but keeps a machine from changing long after the sender has stopped watching.
-	writeTimeoutDefault = 5 * time.Minute
-)
-
-// CommandTimeoutFor returns the default timeout of a command. A payload with a sensor and a value is a write to a machine.
-func CommandTimeoutFor(payload []byte) time.Duration {
-	var write struct{ Sensor, Value json.RawMessage }
-	if json.Unmarshal(payload, &write) == nil && write.Sensor != nil && write.Value != nil {
-		return writeTimeoutDefault
-	}
-	return CommandTimeoutDefault
-}
-
 // commandSpec is what the request asks for; p learns what is wrong with it.
 func commandSpec(r *v1.CommandRequest, p *params) (spec *commands.Spec, timeout time.Duration) {
 	spec = &commands.Spec{ID: r.ID, Name: r.Name, AtMostOnce: r.AtMostOnce}
@@ -62,7 +46,7 @@ func commandSpec(r *v1.CommandRequest, p *params) (spec *commands.Spec, timeout 
 		}
 	}
 	if r.Timeout == "" {
-		return spec, CommandTimeoutFor(spec.Payload)
+		return spec, commands.DefaultTimeout(spec.Payload)
 	}
 	timeout, err := duration.Parse(r.Timeout)
 	if err != nil || timeout < time.Second || timeout > commands.TimeoutMax {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/alerting/rules"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
@@ -55,8 +55,9 @@ func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error
 		}
 		out := &rules.Action{Command: a.Command, Payload: a.Payload, Timeout: parse(field+": timeout", a.Timeout), Desired: a.Desired, Shadow: a.Shadow}
 		if a.Command != "" && a.Timeout == "" {
-			out.Timeout = api.CommandTimeoutFor(a.Payload)
+			out.Timeout = commands.DefaultTimeout(a.Payload)
 		}
+		out.TimeoutChosen = out.EffectiveTimeout() != out.Timeout
 		if len(a.Desired) > 0 {
 			out.ShadowBytesMax = b.ShadowBytesMax
 		}
@@ -65,8 +66,12 @@ func (b *Backend) specOf(req *v1.RuleDefinition) (spec rules.Spec, invalid error
 	spec = rules.Spec{
 		Condition: req.Condition, Clear: req.Clear, Devices: req.Devices, Severity: cmp.Or(req.Severity, ruleSeverity), Within: parse("within", req.Within),
 		For: parse("for", req.For), ClearAfter: parse("clear_after", req.ClearAfter), OnOpen: action("on_open", req.OnOpen), OnClear: action("on_clear", req.OnClear),
-		Schedule: req.Schedule, TimeZone: req.TimeZone, NoData: parse("no_data", req.NoData),
+		Schedule: req.Schedule, TimeZone: req.TimeZone,
 	}
+	if req.NoData != v1.NoDataNever {
+		spec.NoData = parse("no_data", req.NoData)
+	}
+	spec.IgnoresNoData = req.NoData != "" && spec.NoData == 0
 	if req.TimeZone != "" && invalid == nil {
 		spec.Offsets, invalid = zone.Offsets(req.TimeZone, time.Now())
 	}
@@ -81,7 +86,7 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 		}
 		out := &v1.RuleAction{Command: a.Command, Payload: a.Payload, Desired: a.Desired, Shadow: a.Shadow}
 		if a.Command != "" {
-			out.Timeout = a.Timeout.String()
+			out.Timeout = a.EffectiveTimeout().String()
 		}
 		return out
 	}
@@ -91,9 +96,13 @@ func definitionOf(r *rules.Rule) v1.RuleDefinition {
 		}
 		return duration.Format(d)
 	}
+	noData := format(r.NoData)
+	if r.IgnoresNoData {
+		noData = v1.NoDataNever
+	}
 	return v1.RuleDefinition{
 		Condition: r.Condition, Clear: r.Clear, Devices: r.Devices, Severity: r.Severity, Schedule: r.Schedule, TimeZone: r.TimeZone,
-		For: format(r.For), ClearAfter: format(r.ClearAfter), Within: format(r.Within), NoData: format(r.NoData),
+		For: format(r.For), ClearAfter: format(r.ClearAfter), Within: format(r.Within), NoData: noData,
 		OnOpen: action(r.OnOpen), OnClear: action(r.OnClear),
 	}
 }

@@ -13,8 +13,11 @@ type RuleDefinition struct {
 	TimeZone   string      `json:"time_zone,omitempty" example:"Europe/Oslo" doc:"IANA time zone of the schedule; default: UTC"`
 	OnOpen     *RuleAction `json:"on_open,omitempty" doc:"action when the alert opens"`
 	OnClear    *RuleAction `json:"on_clear,omitempty" doc:"action when the condition ends"`
-	NoData     string      `json:"no_data,omitempty" example:"15m" doc:"also raise an alert, without actions, when a sensor of the rule has had no valid value for this long; default: never"`
+	NoData     string      `json:"no_data,omitempty" example:"15m" doc:"also raise an alert, without actions, when a sensor of the rule has had no valid value for this long, or never; default: three declared intervals, or 15m of null or invalid values"`
 }
+
+// NoDataNever is the value of RuleDefinition.NoData that turns alerts for missing data off.
+const NoDataNever = "never"
 
 // Rule is a rule with its current state.
 type Rule struct {

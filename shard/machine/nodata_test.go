@@ -96,7 +96,32 @@ func TestNoDataScenarios(t *testing.T) {
 	t.Parallel()
 	const silent = "no data from t for 3m: the device is silent"
 	for name, run := range map[string]func(*ruleSite){
-		"a saved rule stays quiet": func(s *ruleSite) {
+		"the default watches a declared interval": func(s *ruleSite) {
+			s.set(actingRule("t > -15", 0))
+			s.declare(`{"sensor":"t","interval":"2m"}`)
+			s.say(0, "t", -20)
+			s.during(0, 10, nil)
+			s.expectBlind("6- no data from t for 6m: the device is silent")
+		},
+		"the default watches a failed probe": func(s *ruleSite) {
+			s.set(actingRule("t > -15", 0))
+			s.during(0, 2, s.saying("t", -20))
+			s.during(2, 20, s.saying(nullT, 1))
+			s.expectBlind("17- no data from t for 15m: it reports null or an error code")
+			s.during(20, 60, s.saying("t", -20))
+			s.expectBlind("17-20")
+			s.expectSent("", "")
+		},
+		"never": func(s *ruleSite) {
+			spec := actingRule("t > -15", 0)
+			spec.IgnoresNoData = true
+			s.set(spec)
+			s.declare(`{"sensor":"t","interval":"2m"}`)
+			s.say(0, "t", -20)
+			s.during(0, 20, s.saying(nullT, 1))
+			s.expectBlind()
+		},
+		"the default ignores other silence": func(s *ruleSite) {
 			s.set(actingRule("t > -15", 0))
 			s.say(0, "t", -20)
 			s.during(0, 10, nil)

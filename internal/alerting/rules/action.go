@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/commands"
 	"github.com/sluice-iot/sluice/device/shadow"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
 const (
@@ -41,11 +42,28 @@ type Action struct {
 	Command string          `json:"command,omitempty"`
 	Payload json.RawMessage `json:"payload,omitempty"`
 	Timeout time.Duration   `json:"timeout_ns,omitempty"`
+	// TimeoutChosen tells a requested hour from the default with which releases up to 1.3 saved a write to a machine.
+	TimeoutChosen bool `json:"timeout_chosen,omitempty"`
 
 	Desired json.RawMessage `json:"desired,omitempty"`
 	Shadow  string          `json:"shadow,omitempty"`
 	// ShadowBytesMax is the size limit of the node that saved the rule. Replicas cannot use their own, which might differ.
 	ShadowBytesMax int `json:"shadow_bytes_max,omitempty"`
+}
+
+// EffectiveTimeout returns the time after which the command expires.
+func (a *Action) EffectiveTimeout() time.Duration {
+	if a.Timeout == commands.TimeoutDefault && !a.TimeoutChosen {
+		return commands.DefaultTimeout(a.Payload)
+	}
+	return a.Timeout
+}
+
+func (s *State) timeoutOf(a *Action) time.Duration {
+	if s.below(feature.Version14) {
+		return a.Timeout
+	}
+	return a.EffectiveTimeout()
 }
 
 // check accepts nil, which is no action.
@@ -204,7 +222,7 @@ func (s *State) runActions(at device.At) {
 			continue
 		}
 		if a.Command != "" {
-			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev), q), s.id(dev), a.Timeout))
+			s.count(at, dev, q, s.deps.Commands.Create(at, a.command(at, s.id(dev), q), s.id(dev), s.timeoutOf(a)))
 		}
 		if len(a.Desired) > 0 {
 			s.count(at, dev, q, s.deps.Shadows.SetDesired(at, s.id(dev), a.desired(q.rule.Name)))

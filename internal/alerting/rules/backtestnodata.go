@@ -38,9 +38,9 @@ type gapInput struct {
 	known bool // it has had a reading
 }
 
-// newGapReplay returns nil for a rule without Spec.NoData. It begins at from, as a rule does that is created then.
+// newGapReplay returns nil for a rule that watches no input. It begins at from, as a rule does that is created then.
 func (r *Rule) newGapReplay(source scan.Source, targets Targets, from, to int64, found func(Alert)) *gapReplay {
-	if r.NoData == 0 {
+	if r.NoData == 0 && !r.watchesByDefault() {
 		return nil
 	}
 	return &gapReplay{rule: r, source: source, targets: targets, from: from, to: to, found: found, names: seriesNames{}}
@@ -61,7 +61,7 @@ func (g *gapReplay) moveTo(ctx context.Context, device int) error {
 }
 
 func (g *gapReplay) begin(ctx context.Context) error {
-	if g.next >= g.looked {
+	if t := &g.targets[g.next]; g.next >= g.looked && (g.rule.NoData > 0 || len(t.waits) > 0) {
 		if err := g.lookUp(ctx); err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func (s *State) waits(dev uint32, r *Rule, series []string) map[string]int64 {
 	var waits map[string]int64
 	for _, name := range series {
 		declared := s.deps.Sensors.Of(dev, name)
-		wait := max(r.NoData.Microseconds(), declared.MaxHold())
+		wait := r.waitFor(declared)
 		if reportsChanges(declared) || s.deps.Anomalies.Muted(s.id(dev)) {
 			wait = 0
 		}

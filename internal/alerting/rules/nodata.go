@@ -11,17 +11,18 @@ import (
 	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/query/sensor"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// NoData is the component that raises an alert when a rule with Spec.NoData loses an input. It has no access to tracks or
+// NoData is the component that raises an alert when a rule loses an input. It has no access to tracks or
 // actions. It polls the latest valid values, and measures by the shard's clock how long each has not been replaced. Messages
 // therefore cost nothing, and neither a backlog nor a clock that is behind looks like a loss.
 type NoData struct {
 	s       *State
 	devices device.Column[[]coverage] // grows on demand; each list is sorted by rule
-	polled  int64                     // the time of the latest poll; 0 while no rule has Spec.NoData
+	polled  int64                     // the time of the latest poll; 0 while no rule watches its inputs
 }
 
 // coverage has the inputs of one rule for one device.
@@ -50,7 +51,7 @@ func NewNoData(s *State) *NoData {
 
 func (n *NoData) rules() (list []*installed) {
 	for _, r := range n.s.index.rules {
-		if r.NoData > 0 {
+		if r.NoData > 0 || r.watchesByDefault() && !n.s.below(feature.Version14) {
 			list = append(list, r)
 		}
 	}
@@ -126,6 +127,9 @@ func (p *noDataPoll) device(dev uint32) {
 		i, found := slices.BinarySearchFunc(*list, r.ID(), func(c coverage, id string) int { return cmp.Compare(c.rule, id) })
 		if found {
 			p.update(dev, d, r, &(*list)[i])
+			if r.NoData == 0 && len((*list)[i].inputs) == 0 {
+				*list = slices.Delete(*list, i, i+1)
+			}
 		} else if !s.deps.Anomalies.Imported(dev) {
 			c := coverage{rule: r.ID()}
 			p.update(dev, d, r, &c)
@@ -167,8 +171,12 @@ func (p *noDataPoll) update(dev uint32, d *perDevice, r *installed, c *coverage)
 	if len(c.inputs) < before {
 		reason = telemetry.EndRuleChanged
 	}
-	p.addInputs(d, r, c)
-	p.addExpected(dev, d, r, c)
+	p.addInputs(dev, d, r, c)
+	if r.NoData > 0 {
+		p.addExpected(dev, d, r, c)
+	} else {
+		c.inputs = slices.DeleteFunc(c.inputs, func(in inputAge) bool { return !p.watches(dev, d, r, &in) })
+	}
 	var latest *inputAge
 	lost := 0
 	for i := range c.inputs {
@@ -198,9 +206,9 @@ func (p *noDataPoll) update(dev uint32, d *perDevice, r *installed, c *coverage)
 }
 
 // addInputs adds the series that have appeared, even if they have never had a valid value.
-func (p *noDataPoll) addInputs(d *perDevice, r *installed, c *coverage) {
+func (p *noDataPoll) addInputs(dev uint32, d *perDevice, r *installed, c *coverage) {
 	add := func(n *seriesName) {
-		if !r.needs(n) {
+		if !r.needs(n) || !p.watches(dev, d, r, &inputAge{seriesName: n}) {
 			return
 		}
 		i, found := slices.BinarySearchFunc(c.inputs, n.name, func(in inputAge, name string) int { return cmp.Compare(in.name, name) })
@@ -288,7 +296,29 @@ func (r *Rule) accepts(source *row) bool {
 }
 
 func (p *noDataPoll) limit(dev uint32, r *installed, in *inputAge) int64 {
-	return max(r.NoData.Microseconds(), p.s.deps.Sensors.Of(dev, in.name).MaxHold())
+	return cmp.Or(r.waitFor(p.s.deps.Sensors.Of(dev, in.name)), failedProbeWait)
+}
+
+// failedProbeWait applies to a rule without Spec.NoData, if its sensor declares no interval.
+const failedProbeWait = 15 * minute
+
+// waitFor returns the time after which a silent sensor is lost, or 0 for never.
+func (r *Rule) waitFor(d *sensor.Declaration) int64 {
+	if r.NoData == 0 && d.MaxHold() == 0 {
+		return 0
+	}
+	return max(r.NoData.Microseconds(), noDataMin.Microseconds(), d.MaxHold())
+}
+
+// watchesByDefault reports whether a rule without Spec.NoData watches some of its inputs.
+func (r *Rule) watchesByDefault() bool {
+	return r.NoData == 0 && !r.IgnoresNoData && !r.Health && slices.ContainsFunc(r.inputs, canBeLost)
+}
+
+// watches reports whether the loss of an input is timed. Without Spec.NoData or a declared interval, silence says nothing, so
+// the input has no state until it reports a fault.
+func (p *noDataPoll) watches(dev uint32, d *perDevice, r *installed, in *inputAge) bool {
+	return r.waitFor(p.s.deps.Sensors.Of(dev, in.name)) > 0 || p.fault(dev, d, r, in) != ""
 }
 
 // fault describes the readings that have replaced the valid ones of an input. It is "" if there are none.

@@ -64,11 +64,11 @@ func (n *NoData) Query(lock sync.Locker, _ []byte) ([]byte, error) {
 	return json.Marshal(waiting)
 }
 
-// WatchesInputs reports whether one of the documents has Spec.NoData.
+// WatchesInputs reports whether one of the rules may raise an alert for a lost input.
 func WatchesInputs(texts map[string]string) bool {
 	for _, text := range texts {
 		var spec Spec
-		if json.Unmarshal([]byte(text), &spec) == nil && spec.NoData > 0 {
+		if json.Unmarshal([]byte(text), &spec) == nil && spec.Condition != "" && !spec.IgnoresNoData {
 			return true
 		}
 	}

@@ -252,7 +252,7 @@ func (s *State) Targets(lock sync.Locker, r *Rule) (targets Targets) {
 		})
 		if len(t.series) > 0 {
 			t.values = s.deviceInputs(dev, r)
-			if r.NoData > 0 {
+			if r.NoData > 0 || r.watchesByDefault() {
 				t.waits = s.waits(dev, r, t.series)
 			}
 			if r.UsesIncrease() {

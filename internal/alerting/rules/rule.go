@@ -44,8 +44,11 @@ type Spec struct {
 	TimeZone string   `json:"time_zone,omitempty"`
 	Offsets  []Offset `json:"offsets,omitempty"` // of TimeZone
 
-	// NoData is the time without a valid input after which an alert opens; 0 is never.
+	// NoData is the time without a valid input after which an alert opens. With 0, only failed probes and sensors with a
+	// declared interval are watched, from feature.Version14.
 	NoData time.Duration `json:"no_data_ns,omitempty"`
+	// IgnoresNoData turns that default off.
+	IgnoresNoData bool `json:"ignores_no_data,omitempty"`
 
 	Origin string `json:"origin,omitempty"` // see package origin
 

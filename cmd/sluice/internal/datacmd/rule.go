@@ -30,7 +30,7 @@ type definitionFlags struct {
 	Within     string   `placeholder:"DURATION" help:"Also fire if the sensor's trend will satisfy the condition within this time."`
 	Clear      string   `placeholder:"CONDITION" help:"Condition that must also hold for the alert to close (hysteresis)."`
 	ClearAfter string   `placeholder:"DURATION" help:"How long the condition must have ended before the alert closes."`
-	NoData     string   `placeholder:"DURATION" help:"Also raise an alert, without actions, when a sensor of the rule has had no valid value for this long."`
+	NoData     string   `placeholder:"DURATION" help:"Alert when a sensor has had no valid value for this long, or never; default: three declared intervals, or 15m of a failed probe."`
 	Devices    selector `placeholder:"FILTER" help:"Apply the rule only to devices with a matching id, group or attribute."`
 	Schedule   string   `placeholder:"WINDOWS" help:"Apply the rule only at these times, such as 'Mon-Fri 22:00-06:00; Sat,Sun'."`
 	TimeZone   string   `placeholder:"ZONE" help:"Time zone of the schedule, such as Europe/Oslo; default: UTC."`

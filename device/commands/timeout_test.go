@@ -1,10 +1,8 @@
-package api_test
+package commands
 
 import (
 	"testing"
 	"time"
-
-	"github.com/sluice-iot/sluice/api"
 )
 
 func TestWriteToAMachineExpiresWithinMinutes(t *testing.T) {
@@ -14,7 +12,7 @@ func TestWriteToAMachineExpiresWithinMinutes(t *testing.T) {
 		`{"sensor":"setpoint"}`:              time.Hour,
 		`reboot`:                             time.Hour,
 	} {
-		if got := api.CommandTimeoutFor([]byte(payload)); got != want {
+		if got := DefaultTimeout([]byte(payload)); got != want {
 			t.Errorf("%s: got %v, want %v", payload, got, want)
 		}
 	}
