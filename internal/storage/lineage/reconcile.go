@@ -171,7 +171,9 @@ func (l Log) compare(b Branch) (fork uint64, diverged bool) {
 	if at.Timeline == 0 {
 		return fork, at.Index > l.Inherited
 	}
-	return fork, l.History.Diverges(at)
+	// A timeline that the log has forgotten may be an abandoned one, unless the database has exactly the log's watermarks.
+	forgotten := !related && l.History.predates(at.Index) && b.Stored != l.Flushed
+	return fork, forgotten || l.History.Diverges(at)
 }
 
 // flushedBeforeFork returns an index that the database had reached before the log parted from a history with no common timeline.

@@ -179,3 +179,17 @@ func TestReconcile(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabaseFromBeforeTheRememberedTimelinesHasDiverged(t *testing.T) {
+	old := lead(nil, 1, 1, 1, 9)
+	h := old
+	for term := range uint64(TimelinesMax) {
+		h = lead(h, term, term+2, 10*term+11, 10*term+19)
+	}
+	for flushed, want := range map[uint64]bool{9: false, 500: true} {
+		p := Reconcile(Log{History: h, Flushed: marks(flushed, 0)}, Record{Owner: Branch{old, marks(9, 0)}}, nil)
+		if p.Diverged != want || (p.Record.Loss != nil) != want {
+			t.Errorf("flushed up to %d: diverged is %t with the loss %+v, want %t", flushed, p.Diverged, p.Record.Loss, want)
+		}
+	}
+}
