@@ -36,7 +36,7 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 		Summary: "Get whether the cluster requires credentials",
 	}, func(ctx context.Context, _ *params) (v1.Security, error) { return b.SecurityState(ctx) })
 	keep := queryParam("keep", "credentials of anonymous callers that stay valid, separated by commas: "+
-		"token/NAME, claim/NAME, authority/NAME, device/ID, devices or all", stringSchema())
+		"token/NAME, claim/NAME, authority/NAME, invitation/NODE, site/ID, device/ID, devices or all", stringSchema())
 	revoke := queryParam("revoke_devices", "revoke the device credentials that are not kept", &huma.Schema{Type: huma.TypeBoolean})
 	s.plain(mux, auth.Admin, huma.Operation{
 		OperationID: "close-cluster", Method: http.MethodPost, Path: SecurityPath + "/close",
@@ -83,13 +83,13 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 	})
 }
 
-var keepItem = regexp.MustCompile(`^(all|devices|(token|claim|authority|device)/.+)$`)
+var keepItem = regexp.MustCompile(`^(all|devices|(token|claim|authority|invitation|site|device)/.+)$`)
 
 // closeRequest reads the credentials to keep, and adds the caller's token.
 func (s *Server) closeRequest(r *http.Request, p *params) (req v1.CloseRequest) {
 	for item := range strings.FieldsFuncSeq(p.query.Get("keep"), func(c rune) bool { return c == ',' }) {
 		if !keepItem.MatchString(item) {
-			p.problem("invalid keep %.100q: use token/NAME, claim/NAME, authority/NAME, device/ID, devices or all", item)
+			p.problem("invalid keep %.100q: use token/NAME, claim/NAME, authority/NAME, invitation/NODE, site/ID, device/ID, devices or all", item)
 		}
 		req.Keep = append(req.Keep, item)
 	}

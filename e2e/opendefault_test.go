@@ -12,7 +12,10 @@ import (
 )
 
 func TestClosingEndsTheCredentialsOfAnonymousCallers(t *testing.T) {
-	n := testcluster.Start(t, withShards(1), func(o *devcluster.Options) { o.Nodes = 1 }).Nodes()[0]
+	n := testcluster.Start(t, withShards(1), func(o *devcluster.Options) {
+		o.Nodes = 1
+		o.Edge = true
+	}).Nodes()[0]
 	anonymous := operatorAt{t, n, nil}
 	holder := func(secret string) operatorAt {
 		return operatorAt{t, n, []string{"SLUICE_TOKEN=" + strings.TrimSpace(secret)}}
@@ -25,13 +28,19 @@ func TestClosingEndsTheCredentialsOfAnonymousCallers(t *testing.T) {
 	guest.run(0, "", "device register intruder --token")
 	guest.run(0, "", "token create second --role admin")
 
-	owner.run(1, "", "cluster security close", "token/guest", "token/second", "device/intruder")
+	guest.run(0, "", "cluster invite stranger")
+	guest.run(0, "", "gateway create shed")
+
+	owner.run(1, "", "cluster security close", "invitation/stranger", "2 device credentials", "token/guest", "token/second", "device/intruder")
 	owner.run(1, "", "cluster security close --confirm", "--revoke-devices", "not closed")
 	owner.run(0, "", "cluster security close --confirm --revoke-devices --keep token/kept", "the cluster is closed")
 	for _, o := range []operatorAt{anonymous, guest} {
 		o.run(1, "", "device list", "401")
 	}
 	kept.run(0, "", "device list")
+	if list := colleague.run(0, "", "gateway list"); strings.Contains(list, "shed") {
+		t.Errorf("the site that the guest has created is left:\n%s", list)
+	}
 	if list := colleague.run(0, "", "token list"); strings.Contains(list, "second") {
 		t.Errorf("the token that the guest has created is left:\n%s", list)
 	}

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/auth/nodecert"
+	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/device/audit/chain"
 	"github.com/sluice-iot/sluice/internal/control/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -44,7 +47,10 @@ type registration struct {
 	anonymous bool
 }
 
-var kindsByAction = map[string]string{"create-token": "token", "create-claim": "claim", "put-device-authority": "authority"}
+var kindsByAction = map[string]string{
+	"create-token": "token", "create-claim": "claim", "put-device-authority": "authority",
+	"invite": "invitation", "create-site": "site", "create-site-code": "site",
+}
 
 func (c *creations) note(r *audit.Record) {
 	began, err := time.Parse(time.RFC3339, r.Time)
@@ -62,7 +68,7 @@ func (c *creations) note(r *audit.Record) {
 			c.devices[id] = append(c.devices[id], registration{began.Unix(), anonymous && !c.keep.Keeps("device/"+id)})
 		}
 	case kind != "" && (anonymous || r.Outcome == audit.Done):
-		name := kind + "/" + r.Details["name"]
+		name := kind + "/" + cmp.Or(r.Details["name"], r.Details["node"], r.Target)
 		c.anonymous[name] = anonymous && !c.keep.Keeps(name)
 	}
 }
@@ -79,6 +85,12 @@ func (c *creations) registeredAnonymously(device string, credential *v1.Credenti
 		latest = r.second
 	}
 	return anonymous && !credential.Revoked && !credential.Learned
+}
+
+// provisionedAnonymously reports whether a claim or a CA of an anonymous caller has admitted the credential.
+func (c *creations) provisionedAnonymously(device string, credential *v1.Credential) bool {
+	kind, name, _ := strings.Cut(credential.Note, " ")
+	return (kind == "claim" || kind == "authority") && c.anonymous[kind+"/"+name] && !credential.Revoked && !c.keep.Keeps("device/"+device)
 }
 
 func (b *Backend) readCreations(ctx context.Context, keep v1.CloseRequest) (*creations, error) {
@@ -121,7 +133,10 @@ type anonymousCredential struct {
 	revoke func(context.Context) error
 }
 
-func (a anonymousCredential) isDevice() bool { return strings.HasPrefix(a.name, "device/") }
+// isDevice reports whether the revocation would cut off a device or a gateway.
+func (a anonymousCredential) isDevice() bool {
+	return strings.HasPrefix(a.name, "device/") || strings.HasPrefix(a.name, "site/")
+}
 
 // grantsAdmin reports whether a reachable node lets anonymous callers create tokens.
 func (b *Backend) grantsAdmin(ctx context.Context) bool {
@@ -161,6 +176,18 @@ func (b *Backend) anonymousCredentials(ctx context.Context, keep v1.CloseRequest
 	for name := range b.Documents.Texts(ctx, provision.ClaimsKind) {
 		add("claim", name, b.RevokeClaim)
 	}
+	for name := range b.Documents.Texts(ctx, meta.EdgeSites) {
+		add("site", name, b.DeleteSite)
+	}
+	invited, err := nodecert.Pending(b.Documents.Texts(ctx, nodecert.Kind)[nodecert.Kind], clock.Now())
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range invited {
+		add("invitation", string(node), func(ctx context.Context, _ string) error {
+			return b.Documents.Change(ctx, nodecert.Kind, nodecert.Kind, nodecert.Withdraw(node))
+		})
+	}
 	authorities, err := b.DeviceAuthorities(ctx)
 	if err != nil {
 		return nil, err
@@ -173,14 +200,14 @@ func (b *Backend) anonymousCredentials(ctx context.Context, keep v1.CloseRequest
 }
 
 func (b *Backend) anonymousDeviceCredentials(ctx context.Context, c *creations) (list []anonymousCredential, _ error) {
-	for after := ""; len(c.devices) > 0; {
+	for after := ""; len(c.devices)+len(c.anonymous) > 0; {
 		accounts, err := b.AllCredentials(ctx, after, lockoutPage, time.Time{})
 		if err != nil || len(accounts) == 0 {
 			return list, err
 		}
 		for _, account := range accounts {
 			for _, credential := range account.Credentials {
-				if c.registeredAnonymously(account.Device, &credential) {
+				if c.registeredAnonymously(account.Device, &credential) || c.provisionedAnonymously(account.Device, &credential) {
 					revoke := func(ctx context.Context) error { return b.Revoke(ctx, account.Device, credential.Name) }
 					list = append(list, anonymousCredential{"device/" + account.Device, revoke})
 				}

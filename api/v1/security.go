@@ -28,7 +28,7 @@ type Lockouts struct {
 
 // CloseRequest has the parameters of POST /api/v1/security/close, which revokes the credentials that anonymous callers have created.
 type CloseRequest struct {
-	// Keep has the exceptions: token/NAME, claim/NAME, authority/NAME, device/ID, KeepDevices or KeepAll.
+	// Keep has the exceptions: token/NAME, claim/NAME, authority/NAME, invitation/NODE, site/ID, device/ID, KeepDevices or KeepAll.
 	Keep []string
 	// RevokeDevices permits the revocation of device credentials. Without it, they must all be kept.
 	RevokeDevices bool
@@ -43,6 +43,6 @@ const (
 // Keeps reports whether the credential KIND/NAME stays valid.
 func (r CloseRequest) Keeps(name string) bool {
 	return slices.ContainsFunc(r.Keep, func(item string) bool {
-		return item == name || item == KeepAll || item == KeepDevices && strings.HasPrefix(name, "device/")
+		return item == name || item == KeepAll || item == KeepDevices && (strings.HasPrefix(name, "device/") || strings.HasPrefix(name, "site/"))
 	})
 }

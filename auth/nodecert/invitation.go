@@ -144,3 +144,26 @@ func redeem(text string, node telemetry.NodeID, secret, key, from string, now ti
 	all[node] = i
 	return all.text()
 }
+
+// Pending returns the nodes whose invitations can still be used, according to the document of the cluster.
+func Pending(text string, now time.Time) (nodes []telemetry.NodeID, _ error) {
+	all, err := parseInvitations(text)
+	for id, i := range all {
+		if i.Key == "" && now.Before(i.Expires) {
+			nodes = append(nodes, id)
+		}
+	}
+	return nodes, err
+}
+
+// Withdraw returns the edit of the document that removes the invitation of a node.
+func Withdraw(node telemetry.NodeID) func(string) (string, error) {
+	return func(text string) (string, error) {
+		all, err := parseInvitations(text)
+		if err != nil {
+			return "", err
+		}
+		delete(all, node)
+		return all.text()
+	}
+}

@@ -72,7 +72,7 @@ type securityCloseCmd struct {
 	DryRun  bool `xor:"mode" help:"Only show who would be locked out."`
 	Confirm bool `xor:"mode" help:"Close the cluster even if clients would be locked out."`
 
-	Keep          []string `placeholder:"KIND/NAME" help:"Credentials from anonymous callers that stay valid: token/NAME, claim/NAME, authority/NAME, device/ID, devices or all."`
+	Keep          []string `placeholder:"KIND/NAME" help:"Credentials from anonymous callers that stay valid, named as in the dry run, such as token/ci; or devices, or all."`
 	RevokeDevices bool     `help:"Revoke the device credentials from anonymous callers that --keep does not name."`
 }
 
