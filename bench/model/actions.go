@@ -73,6 +73,7 @@ var actions = []action{
 	{"correct", 3, optional, func(r *run) []int { return upTo(len(devices), r.hasMarks() && !r.databaseDown) }, (*run).correct},
 
 	{"backlog", 0, always, func(r *run) []int { return upTo(len(devices), true) }, (*run).drainBacklog},
+	{"db-chunk", 0, always, func(r *run) []int { return once(r.canMeetAtChunk()) }, (*run).meetAtChunk},
 	{"site-resend", 0, always, func(r *run) []int { return once(true) }, (*run).resendThroughSite},
 
 	{"migrate", 0, extra, func(r *run) []int {

@@ -34,7 +34,7 @@ func (r *run) start(ctx context.Context) error {
 	}
 	environ := slices.Concat(r.cfg.Environ, r.tierEnviron())
 	if r.plan.Window {
-		environ = append(environ, "SLUICE_STORE_BATCH_WINDOW=3s", "SLUICE_FLUSH_ROWS_MAX=1000")
+		environ = append(environ, "SLUICE_STORE_BATCH_WINDOW=3s", "SLUICE_FLUSH_ROWS_MAX=1000", "SLUICE_STORE_CHUNK=1h")
 	}
 	if r.hasMarks() {
 		environ = append(environ, "SLUICE_STORE_RETENTION_DELAY=1s")

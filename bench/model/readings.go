@@ -165,7 +165,7 @@ func (r *run) readReadings(ctx context.Context, cl *client.Client, into observed
 }
 
 func selectReadings(ctx context.Context, conn *pgx.Conn, into observed) error {
-	const modelled = "sensor not in ($1, '" + agedSensor + "', '" + sourceSensor + "', '" + moveSensor + "', '" + departedSensor + "')" +
+	const modelled = "sensor not in ($1, '" + agedSensor + "', '" + sourceSensor + "', '" + moveSensor + "', '" + departedSensor + "', '" + boundarySensor + "')" +
 		" and sensor not like '" + trainedName + "%' and sensor not like '" + tankPrefix + "%'"
 	return errors.Join(selectRows(ctx, conn, readingKind, modelled, into), selectMarked(ctx, conn, into))
 }

@@ -183,6 +183,17 @@ func TestKnownFaults(t *testing.T) {
 	}
 }
 
+func TestWritersThatMeetAtAChunkHideNoRows(t *testing.T) {
+	if os.Getenv("MODEL_TIMESCALE") == "" {
+		t.Skip("MODEL_TIMESCALE is not set")
+	}
+	plan, err := ParsePlan("postgres window nodes=3 shards=4 check db-chunk kill:1 check")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runPlan(t, configure(t, plan), plan)
+}
+
 func TestCorrectionsSurviveOperations(t *testing.T) {
 	for _, store := range []string{"parquet", "postgres"} {
 		t.Run(store, func(t *testing.T) {

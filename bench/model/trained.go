@@ -36,7 +36,7 @@ var trainedFile = sync.OnceValues(func() ([]byte, error) {
 
 // unmodelled reports whether the readings of a sensor are checked in a way of their own.
 func unmodelled(sensor string) bool {
-	others := []string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor, supersededSensor, bridgedSensor, departedSensor}
+	others := []string{refusedSensor, latestSensor, agedSensor, sourceSensor, moveSensor, supersededSensor, bridgedSensor, departedSensor, boundarySensor}
 	return slices.Contains(others, sensor) || strings.HasPrefix(sensor, trainedName) || strings.HasPrefix(sensor, tankPrefix)
 }
 

@@ -104,3 +104,23 @@ func (db *DB) reveal(ctx context.Context, c *conn, s suspect) error {
 	}
 	return err
 }
+
+// recountsPerRound bounds the work of one round of maintenance, because each recount reads an hour of all devices.
+const recountsPerRound = 12
+
+// recountHours repairs the buckets that were stored while rows were hidden, although a later write has revealed those rows. The
+// migration has listed the first hours of the chunks that existed before it.
+func (db *DB) recountHours(ctx context.Context) error {
+	db.mu.Lock()
+	more := db.aggregates
+	db.mu.Unlock()
+	for i := 0; more && i < recountsPerRound; i++ {
+		err := db.change(ctx, func(ctx context.Context, c *conn, _ string) error {
+			return c.QueryRow(ctx, "select sluice_recount_hour()").Scan(&more)
+		})
+		if err != nil {
+			return fmt.Errorf("compare the first hour of a chunk with its buckets: %w", err)
+		}
+	}
+	return nil
+}

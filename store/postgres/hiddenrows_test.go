@@ -87,3 +87,25 @@ func TestHiddenRowsAndTheirBucketsAreRepaired(t *testing.T) {
 	maintain(t, url, start)
 	checkAggregates(t, url)
 }
+
+func TestBucketsThatLackRevealedRowsAreRepaired(t *testing.T) {
+	t.Parallel()
+	url := ownedDatabase(t)
+	db := open(t, windowed(url))
+	eventually(t, "the table takes batches", func() bool { return db.layouts()[tableReadings].Columnar })
+	start := store.HourOf(time.Now().UnixMicro()) - 5*hour
+	insert := fmt.Sprintf("insert into telemetry (time, device_id, sensor, value, score, received, quality) "+
+		"select timestamptz '%s' + random() * interval '1h', 'tank', 'level', 1, 0, now(), 0 from generate_series(1, 20)", timeText(start))
+	session(t, url, insert)
+	runJobs(t, url, "refresh")
+	session(t, url, "set timescaledb.skip_cagg_invalidation = on", insert, fmt.Sprintf("insert into sluice_suspect_hours values ('%s')", timeText(start)))
+
+	if err := db.recountHours(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if left := one[int](t, url, "select count(*) from sluice_suspect_hours"); left != 0 {
+		t.Errorf("%d hours remain to be compared", left)
+	}
+	maintain(t, url, start)
+	checkAggregates(t, url)
+}

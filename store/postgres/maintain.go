@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,7 +32,7 @@ func (db *DB) maintain(now time.Time) {
 		return
 	}
 	db.maintained = now
-	if err := db.revealRows(db.ctx); err != nil && db.ctx.Err() == nil {
+	if err := errors.Join(db.revealRows(db.ctx), db.recountHours(db.ctx)); err != nil && db.ctx.Err() == nil {
 		db.logger.Warn("database maintenance failed, retrying", "err", explain(err), "in", maintainEvery)
 	}
 	var failure error

@@ -5,7 +5,34 @@ set local search_path to {{ .schema }};
 
 alter table sluice_schema_version add column if not exists checked_timescaledb text not null default '';
 
+create table if not exists sluice_suspect_hours (hour timestamptz primary key);
+comment on table sluice_suspect_hours is 'Sluice: hours whose buckets may have been stored while a new chunk hid some of its rows.';
+
 {{ if .columnstore -}}
+-- Only the first windows of a chunk can have been hidden. See hiddenrows.go.
+insert into sluice_suspect_hours
+select date_trunc('hour', range_start, 'UTC') + n * interval '1 hour' from timescaledb_information.chunks, generate_series(0, 1) n
+where hypertable_schema = current_schema() and hypertable_name = 'telemetry' and is_compressed
+on conflict do nothing;
+
+-- Marks the devices whose buckets lack readings in the latest suspect hour. Returns false if there is no such hour.
+create or replace function sluice_recount_hour() returns boolean
+language plpgsql security definer set search_path = {{ .schema }}, pg_temp as $body$
+declare
+    suspect timestamptz := (select hour from sluice_suspect_hours order by hour desc limit 1 for update skip locked);
+begin
+    delete from sluice_suspect_hours where hour = suspect;
+    if suspect < sluice_stored_until('telemetry_1h') then
+        execute format($query$
+            select sluice_mark_stale(array_agg(%1$L::timestamptz), array_agg(device_id))
+            from (select device_id, count(*) as readings from telemetry where time >= %1$L and time < %2$L group by 1) stored
+            left join (select device_id, sum(count) as counted from telemetry_1h where bucket = %1$L group by 1) buckets using (device_id)
+            where readings > coalesce(counted, 0)$query$, suspect, suspect + interval '1 hour');
+    end if;
+    return suspect is not null;
+end
+$body$;
+
 -- A database with a retention has kept its minutes for ever, and continues to.
 update sluice_schema_version set keep_minutes = true
 where sluice_policy('telemetry', 'retention', 'drop_after') is not null and sluice_policy('telemetry_1m', 'retention', 'drop_after') is null;
