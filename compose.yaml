@@ -156,7 +156,7 @@ services:
 
   grafana:
     <<: *service
-    image: docker.io/grafana/grafana:12.4.11
+    image: docker.io/grafana/grafana:13.4.0
     depends_on:
       init: {condition: service_completed_successfully}
     environment:
