@@ -15,6 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/transfer"
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -185,6 +186,7 @@ func restoringBackups(b Backups) []backupRoute {
 	shard := func(write func(Backups, context.Context, transfer.Target, io.Reader) error) func(http.ResponseWriter, *http.Request, *params) (any, error) {
 		return func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 			to := transfer.Target{Backup: p.query.Get("backup"), Shard: p.backupShard()}
+			inputmem.UploadOf(r.Context()).Exempt()
 			return checked(p, to, func(to transfer.Target) (any, error) { return struct{}{}, write(b, r.Context(), to, r.Body) })
 		}
 	}
@@ -195,6 +197,7 @@ func restoringBackups(b Backups) []backupRoute {
 		{"restore-firmware", http.MethodPut, "restore/firmware/{sha256}", "Restore a firmware file", []string{"backup", "size"},
 			func(_ http.ResponseWriter, r *http.Request, p *params) (any, error) {
 				return checked(p, int64(p.unsigned("size", p.query.Get("size"), 63)), func(size int64) (any, error) {
+					inputmem.UploadOf(r.Context()).Exempt()
 					return struct{}{}, b.WriteFirmware(r.Context(), p.query.Get("backup"), p.path("sha256"), size, r.Body)
 				})
 			}},

@@ -32,6 +32,8 @@ type Config struct {
 	// InflightBytesMax bounds the messages of all requests that wait for their
 	// commit (default 64 MiB); beyond it bodies are read no further.
 	InflightBytesMax int64
+	// UploadBytesMax bounds the bodies that are being read or handled (default 512 MiB); beyond it large ones take turns.
+	UploadBytesMax int64
 
 	// CommitTimeout is how long a request waits for outcomes without hearing of
 	// one (default 15 s, more than the ingest path's own 10 s); then they count
@@ -102,6 +104,7 @@ func (c *Config) withDefaults() Config {
 	d.BodyBytesMax = orDefault(d.BodyBytesMax, bodyBytesMaxDefault)
 	d.MessageBytesMax = orDefault(d.MessageBytesMax, messageBytesMaxDefault)
 	d.InflightBytesMax = orDefault(d.InflightBytesMax, inflightBytesMaxDefault)
+	d.UploadBytesMax = orDefault(d.UploadBytesMax, 512<<20)
 	d.CommitTimeout = orDefault(d.CommitTimeout, commitTimeoutDefault)
 	d.ProgressTimeout = orDefault(d.ProgressTimeout, progressTimeoutDefault)
 	d.HeaderTimeout = orDefault(d.HeaderTimeout, headerTimeoutDefault)

@@ -82,7 +82,7 @@ func (s *Server) postFindings(w http.ResponseWriter, r *http.Request, p *params)
 }
 
 func (s *Server) findingsBody(r *http.Request) ([]byte, error) {
-	plain, done, err := httpingest.Decompress(r.Body, r.Header.Get("Content-Encoding"))
+	plain, done, err := httpingest.Decompress(r)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/firmware/blob"
 	"github.com/sluice-iot/sluice/firmware/manifest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 )
 
 // Firmware has the artefacts and the keys that sign them. It is implemented by *firmware.Library, which has the contracts.
@@ -149,6 +150,7 @@ func (s *Server) uploadFirmware(w http.ResponseWriter, r *http.Request, p *param
 	if err := p.err(); err != nil {
 		return err
 	}
+	inputmem.UploadOf(r.Context()).Exempt()
 	body := &watchedReader{Reader: r.Body}
 	stored, err := s.backend.Firmware.Upload(r.Context(), a, body)
 	if body.err != nil {

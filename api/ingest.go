@@ -23,7 +23,8 @@ const (
 
 func (s *Server) newIngest() *httpingest.Server {
 	return httpingest.New(httpingest.Config{
-		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: s.cfg.BodyBytesMax, FormBytesMax: controlBodyBytesMax,
+		Name: "the cluster", BodyBytesMax: s.cfg.BodyBytesMax, WholeBytesMax: min(s.cfg.BodyBytesMax, s.cfg.UploadBytesMax/2),
+		FormBytesMax:    controlBodyBytesMax,
 		MessageBytesMax: s.cfg.MessageBytesMax, InflightBytesMax: s.cfg.InflightBytesMax, AnswersBytesMax: answersBytesMax,
 		ReadBufferBytes: readBufferBytes, CommitTimeout: s.cfg.CommitTimeout, ProgressTimeout: s.cfg.ProgressTimeout,
 		DeviceTags: s.backend.TagTracker, AcceptsDecoded: true,

@@ -53,8 +53,10 @@ func (s *Server) observe(next http.Handler) http.Handler {
 		res := &response{ResponseWriter: w, rc: rc, timeout: s.cfg.ProgressTimeout}
 		in := &info{route: noRoute, res: res}
 		r = r.WithContext(context.WithValue(r.Context(), infoKey{}, in))
-		in.request = r
 		httpingest.RequireProgress(r, rc, s.cfg.ProgressTimeout)
+		r, release := s.uploads.Charging(r)
+		defer release()
+		in.request = r
 		defer func() {
 			cause := recover()
 			if cause != nil && cause != http.ErrAbortHandler {

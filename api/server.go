@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/internal/query/promql/engine"
 	"github.com/sluice-iot/sluice/internal/query/querymem"
@@ -45,6 +46,7 @@ type Server struct {
 	exports *semaphore.Weighted
 	streams *semaphore.Weighted // event streams
 
+	uploads      *inputmem.Budget
 	bucketMemory *querymem.Pool // of the queries that package aggregate computes
 
 	closing   chan struct{} // closed when Serve begins to stop: streams end, /readyz fails
@@ -65,6 +67,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
 	s.reads = semaphore.NewWeighted(int64(s.cfg.ReadsMax))
 	s.bucketMemory = querymem.NewPool(querymem.DefaultBytes, s.cfg.ReadsMax)
+	s.uploads = inputmem.NewBudget(s.cfg.UploadBytesMax)
 	s.exports = semaphore.NewWeighted(exportsMax)
 	s.streams = semaphore.NewWeighted(int64(s.cfg.StreamsMax))
 	s.ingest = s.newIngest()

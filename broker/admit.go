@@ -41,7 +41,9 @@ func (c *conn) enqueue(p *publish) verdict {
 	c.reserveTime(p)
 	c.in.pushWaiting(p)
 	total := c.b.waitBytes.Add(p.bytes)
+	behind := c.in.departed
 	for !c.life.isClosing() && c.in.waiting.n > 0 && (c.b.draining.Load() || c.in.waitingBytes > c.waitBytesMaxLocked(total) || total > c.b.cfg.WaitBytesTotal) {
+		behind = !c.b.draining.Load()
 		c.watchDepartureLocked()
 		c.changed.Wait()
 		total = c.b.waitBytes.Load()
@@ -49,6 +51,9 @@ func (c *conn) enqueue(p *publish) verdict {
 	closing := c.life.isClosing()
 	c.mu.Unlock()
 	if closing {
+		if behind && p.QoS == 0 {
+			c.b.noteUnread(c.client)
+		}
 		return refuse
 	}
 	return handled

@@ -55,6 +55,9 @@ func (p *publish) outcome() (answer, packets.Code, int) {
 			code = mqttingest.NoSubscribers(p.Topic)
 		}
 	}
+	if p.unheard && what == answerSuccess {
+		code = mqttingest.NoSubscribers(p.Topic)
+	}
 	return what, code, outcome
 }
 
@@ -74,7 +77,7 @@ func (c *conn) answerLocked(p *publish) bool {
 		return false
 	}
 	c.b.metrics.publishes[p.QoS][outcome].Inc()
-	if code.Code != 0 {
+	if code.Code != 0 && !p.unheard {
 		p.traceAnswer(code)
 	}
 	if outcome == outcomeRefused {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/lib/workqueue"
 	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -53,7 +54,7 @@ type Broker struct {
 	metrics                     *metrics
 	poller                      *poll.Poller // nil where the system has none
 	buffers                     readBuffers
-	partials                    partialBudget
+	partials                    *inputmem.Budget
 	started                     time.Time
 	lateCommit                  atomic.Int64 // since started, see overloaded; 0: none
 	crowdedUntil                atomic.Int64 // since started, see isCrowded
@@ -64,6 +65,7 @@ type Broker struct {
 	budget                      budget
 	pool                        pool // lent to subscribers
 	losses                      losses
+	unread                      unreadRecord
 	requests                    *requests
 	turns                       *turns
 	identities, alarms, devices *limiters
@@ -131,7 +133,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, ingest Inge
 	b.halfOpen.max, b.halfOpen.freed = cfg.HalfOpenMax, make(chan struct{}, 1)
 	b.halfOpen.answeredGrace = cfg.HandshakeTimeout / answeredShare
 	b.buffers.size = cfg.ReadBufferBytes
-	b.partials = newPartialBudget(&cfg)
+	b.partials = inputmem.NewBudget(cfg.PartialBytesMax)
 	b.handshakes = newHandshakes()
 	if reg != nil {
 		if err := b.registerGauges(reg); err != nil {

@@ -37,7 +37,7 @@ func (c *conn) classify(p *publish) {
 		p.forwardOnly = !p.mustDeliver
 		if p.mustDeliver {
 			p.May = mayStore(c.rights, p.Topic, c.mayWrite)
-		} else if c.awaitsMapping(p) && c.ownsTopic(p.Topic) && !c.b.hasAudience(p) {
+		} else if c.awaitsMapping(p) && !c.addressesDevice(p.Topic) && !c.b.hasAudience(p) {
 			c.keepUnmapped(p)
 		}
 	case topic.Kind == telemetry.TopicDevice:

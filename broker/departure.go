@@ -11,6 +11,8 @@ import (
 
 const (
 	departureLook = 500 * time.Millisecond
+	// pingAnswerMax is below the time for which usual clients wait for a PINGRESP.
+	pingAnswerMax = 4 * time.Second
 	// replacedReadMax is how long the backlog of a replaced connection is read while its client has not visibly closed it.
 	replacedReadMax = 10 * time.Second
 )
@@ -30,22 +32,31 @@ func (c *conn) departLocked() {
 func (c *conn) watchDepartureLocked() {
 	if !c.in.watched && !c.in.departed {
 		c.in.watched = true
-		time.AfterFunc(departureLook, c.lookForDeparture)
+		c.lookForDeparture(c.b.elapsed() + c.keepAlive/2)
 	}
 }
 
-func (c *conn) lookForDeparture() {
-	closed := c.peerClosed()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.in.watched = false
-	switch {
-	case c.life.isClosing() || c.in.waiting.n == 0:
-	case closed:
-		c.departLocked()
-	default:
-		c.watchDepartureLocked()
-	}
+// lookForDeparture also answers the pings that may lie behind the unread packets, from answerAt on. Otherwise the client would
+// give up a connection that is only slow.
+func (c *conn) lookForDeparture(answerAt time.Duration) {
+	time.AfterFunc(departureLook, func() {
+		closed := c.peerClosed()
+		if now := c.b.elapsed(); !closed && c.keepAlive > 0 && now >= answerAt {
+			answerAt = now + min(c.keepAlive/4, pingAnswerMax)
+			closed = c.send([]byte{packets.Pingresp << 4, 0}) != nil
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		switch {
+		case c.life.isClosing() || c.in.waiting.n == 0 || c.in.departed:
+			c.in.watched = false
+		case closed:
+			c.in.watched = false
+			c.departLocked()
+		default:
+			c.lookForDeparture(answerAt)
+		}
+	})
 }
 
 // replace ends a connection whose client has connected again. If the client has closed it, its last packets are still read.

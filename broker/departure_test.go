@@ -146,3 +146,34 @@ func TestACrashSparesADeviceThatHearsOnlyItsOwnTelemetry(t *testing.T) {
 	}
 	device.ping()
 }
+
+// startUnread returns a limited client of which the broker reads nothing more.
+func startUnread(t *testing.T, options connectOptions) (*Broker, *client) {
+	t.Helper()
+	m := newMemory()
+	m.auto = applied
+	b := startLimited(t, Config{WaitBytesMax: 1 << 10, WaitBytesTotal: 1 << 10}, m)
+	c, _ := dial(t, b, 4, "logger", options)
+	c.sendBacklog(100, 0)
+	eventually(t, "the reader waits", func() bool { return b.waitBytes.Load() > 1<<10 })
+	return b, c
+}
+
+func TestPingsBehindAnUnreadBacklogAreAnswered(t *testing.T) {
+	t.Parallel()
+	_, c := startUnread(t, connectOptions{keepAlive: 1})
+	for range 4 {
+		c.ping()
+	}
+}
+
+func TestAnUnreadBacklogThatIsDroppedIsReported(t *testing.T) {
+	t.Parallel()
+	b, _ := startUnread(t, connectOptions{})
+	s := b.sessions.get("logger")
+	s.mu.Lock()
+	c := s.conn
+	s.mu.Unlock()
+	c.fail(packets.ErrAdministrativeAction)
+	eventually(t, "the loss is reported", func() bool { return b.Unread().Client == "logger" })
+}

@@ -28,6 +28,7 @@ type metrics struct {
 	disconnects *prometheus.CounterVec
 	delivered   prometheus.Counter
 	dropped     *prometheus.CounterVec
+	unread      prometheus.Counter
 	writes      prometheus.Counter
 	connectWait prometheus.Histogram
 	early       prometheus.Counter
@@ -50,6 +51,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		}),
 		limited:     counter("limited_seconds_total", "Time that connections have waited for a rate-limit setting."),
 		yielded:     counter("yielded_seconds_total", "Time that busy connections have waited so that quiet clients could pass."),
+		unread:      counter("unread_backlogs_total", "Connections that ended while QoS 0 publishes waited unread behind a limit or a full log."),
 		refused:     vec("refused_total", "Publishes, subscriptions and connections refused.", "what", "reason"),
 		disconnects: vec("disconnects_total", "Connections closed by the broker.", "reason"),
 		delivered:   counter("deliveries_total", "Messages sent to subscribers."),
@@ -74,7 +76,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{publishes, m.ackLatency, m.refused, m.disconnects, m.delivered, m.dropped, m.writes, m.connectWait, m.early, m.yielded, m.limited} {
+	for _, c := range []prometheus.Collector{publishes, m.ackLatency, m.refused, m.disconnects, m.delivered, m.dropped, m.unread, m.writes, m.connectWait, m.early, m.yielded, m.limited} {
 		if err := reg.Register(c); err != nil {
 			errs = append(errs, fmt.Errorf("register broker metric: %w", err))
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 )
 
 func TestLargePacketsWaitForMemoryAndAllComplete(t *testing.T) {
@@ -35,7 +37,7 @@ func TestLargePacketsWaitForMemoryAndAllComplete(t *testing.T) {
 	for _, c := range clients {
 		c.expect(packets.Puback, 1)
 	}
-	eventually(t, "the budget is free", func() bool { return b.partials.growing.TryAcquire(b.cfg.PartialBytesMax / 2) })
+	eventually(t, "the budget is free", func() bool { return b.partials.TryGrow(&inputmem.Charge{}, b.cfg.PartialBytesMax/2) })
 }
 
 func TestStalledPacketsHoldOnlyTheRoomOfTheirBytes(t *testing.T) {

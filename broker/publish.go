@@ -40,6 +40,7 @@ type publish struct {
 	hasBudget   bool // it is waiting, but already has its share of the byte budget
 	custom      bool // it is telemetry on a custom topic, see Mapper
 	mustDeliver bool // subscribers get it even if it cannot be stored, as they would without a mapping
+	unheard     bool // it is quarantined because it has neither a mapping nor a subscriber
 	atEdge      bool // an edge agent has mapped it, and sends the readings separately
 	request     bool // it is for Reserved
 	deferred    bool // see Request.Defer

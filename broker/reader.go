@@ -14,6 +14,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 )
 
 const (
@@ -44,7 +45,7 @@ type reader struct {
 	partial   []byte        // the unhandled input of a parked connection
 	oversize  *oversize     // the publish that is being read, if it is too long
 	aliases   *[]string     // topic aliases of the client's publishes
-	charge    partialCharge
+	charge    inputmem.Charge
 	uncounted uint32 // packets that the broker's counters lack
 	counted   bool   // the connection counts towards ConnectionsMax
 	noLinger  bool   // its end does not wait for the client to close

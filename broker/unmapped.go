@@ -15,17 +15,11 @@ func (c *conn) awaitsMapping(p *publish) bool {
 	return p.QoS > 0 && len(p.Payload) > 0 && !c.b.covers(p.Topic)
 }
 
-// ownsTopic reports whether a topic names the client, or a policy lets the client store readings from it. This tells the
-// report of a device from the message of an application to a device that is offline.
-func (c *conn) ownsTopic(topic string) bool {
-	if strings.HasSuffix(topic, "/commands") {
-		return false
-	}
-	if name := c.identity.Name; name != "" && strings.Contains(topic, name) {
-		return true
-	}
-	s, ok := c.rights.(Storer)
-	return ok && s.Stores(topic)
+// addressesDevice reports whether a topic is one on which devices receive, so that a message on it is no report of its sender.
+func (c *conn) addressesDevice(topic string) bool {
+	rest, native := strings.CutPrefix(topic, "devices/")
+	id, _, _ := strings.Cut(rest, "/")
+	return native && id != c.identity.Name || strings.HasSuffix(topic, "/commands")
 }
 
 // ownDevice returns the device that the client has proven to be, or "".
@@ -46,4 +40,5 @@ func (c *conn) keepUnmapped(p *publish) {
 	p.forwardOnly = false
 	p.custom = true
 	p.mustDeliver = true
+	p.unheard = true
 }

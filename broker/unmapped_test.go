@@ -29,7 +29,8 @@ func TestAcknowledgedMessageWithoutAMappingWaits(t *testing.T) {
 		c, _ := dial(t, b, v, "plug", connectOptions{user: "plug"})
 		for i, step := range []struct{ topic, reason string }{
 			{"vendor/plug/power", map[byte]string{4: codeNoPublish.Reason}[v]}, // MQTT 5 refuses it
-			{"cmd/lamp", ""},
+			{"cmd/lamp/commands", ""},
+			{"cmd/tasmota_0A1B/SENSOR", noMapping + "cmd/tasmota_0A1B/SENSOR"},
 			{"devices/plug/power", noMapping + "devices/plug/power"},
 			{"devices/plug/heard", ""},
 		} {

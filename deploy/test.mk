@@ -18,7 +18,7 @@ TEST_FORMAT := standard-quiet
 go_test = tools=$$(deploy/tools.sh gotestsum) && \
 	$$tools/gotestsum --format $(TEST_FORMAT) --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
 
-E2E := ./e2e ./bench/faults ./bench/model ./bench/internal/releasecheck
+E2E := ./e2e ./e2e/memorycap ./bench/faults ./bench/model ./bench/internal/releasecheck
 # The tests of e2e that make test runs: some on real processes, which need only PostgreSQL, and all that can be simulated.
 E2E_MAIN      = ^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$
 E2E_SIMULATED = ^($(shell awk -f deploy/test/simulated.awk e2e/*_test.go | paste -sd '|'))$$
@@ -126,7 +126,7 @@ test-timescale: ## all tests that use a native TimescaleDB; fails if one is skip
 		-vet=off -parallel 4 -count 1 -timeout 60m -run "$$2" -skip TestWriterProcess $$3 && ! grep '"Action":"skip"' $(TEST_LOGS)/$@-$$1.json; }; status=0; \
 	run store . ./store/postgres || status=1; \
 	run e2e 'OneAnswer|RegroupingKeeps|TieredReadings.*Database|RollingUpgradeDrill/timescaledb' ./e2e || status=1; \
-	run model 'TestSeeds|KnownFaults' ./bench/model || status=1; \
+	run model 'TestSeeds|KnownFaults|MeetAtAChunk' ./bench/model || status=1; \
 	exit $$status
 
 test-model:

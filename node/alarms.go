@@ -42,7 +42,7 @@ func (n *node) addAlarms() {
 	)
 	n.alarms.Register(
 		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
-		n.host.RuleAlarms, n.backupAlarms, n.lostMessageAlarms,
+		n.host.RuleAlarms, n.backupAlarms, n.lostMessageAlarms, n.unreadAlarms,
 		health.Coded(alarm.RetainedFull, n.host.RetainedAlarms),
 		health.Coded(alarm.CleanupFailing, n.cleanup.Alarms),
 		health.Coded(alarm.RetentionHeld, n.retentionHolds),
@@ -141,4 +141,20 @@ func (n *node) diskAlarm() string {
 		return ""
 	}
 	return backlog.UsageAlarm(backlog.Free(n.cfg.Node.Data), backlog.Capacity(n.cfg.Node.Data))
+}
+
+// unreadAlarms reports for an hour that the backlog of a waiting publisher was dropped.
+func (n *node) unreadAlarms() []alarm.Alarm {
+	b := n.broker.Load()
+	if b == nil {
+		return nil
+	}
+	unread := b.Unread()
+	remaining := time.Hour - time.Since(unread.At)
+	if remaining <= 0 {
+		return nil
+	}
+	text := fmt.Sprintf("%d waiting connections have ended with unread QoS 0 messages, most recently that of %q at %s: use QoS 1, or raise the client's limit",
+		unread.Connections, unread.Client, unread.At.UTC().Format(time.RFC3339))
+	return []alarm.Alarm{alarm.New(alarm.PublishesUnread, "", text).Lasting(remaining)}
 }

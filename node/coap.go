@@ -51,6 +51,7 @@ func (n *node) serveCoAP(context.Context) (func() error, error) {
 	c := &n.cfg.CoAP
 	sessions := int(cmp.Or(n.cfg.Node.resources().MemoryBytes, 1<<30) / coapMemoryShare / coap.SessionBytes)
 	cfg := coap.Config{PayloadBytesMax: n.cfg.MQTT.PayloadKiBMax << 10, SessionsMax: cmp.Or(c.SessionsMax, sessions), Route: n.mapper.Route}
+	cfg.BufferBytesMax = n.cfg.Node.resources().MemoryBytes / 8
 	if files := n.coapTLS; files != nil {
 		cfg.Certificate = func() (*tls.Certificate, error) {
 			current, err := files.GetConfigForClient(nil)

@@ -14,6 +14,7 @@ import (
 )
 
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
+	n.backend.DeleteSite = n.sites.Delete
 	parts := n.backend.API()
 	parts.Events = n.hub
 	parts.Gatherer = n.registry
@@ -57,6 +58,9 @@ func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
 	cfg := api.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost, BeforeRead: n.awaitSettings}
 	cfg.HeaderTimeout = n.cfg.HTTP.HeaderTimeout
 	cfg.Unfinished = n.httpUnfinished
+	memory := n.cfg.Node.resources().MemoryBytes
+	cfg.InflightBytesMax = min(64<<20, max(1<<20, memory/32))
+	cfg.UploadBytesMax = min(1<<30, memory/8)
 	srv, err := api.New(n.logger, n.registry, cfg, parts)
 	if err != nil {
 		return nil, err

@@ -56,8 +56,15 @@ func (b *Backend) askAudit(ctx context.Context, question []byte) ([]byte, error)
 	return b.Shards.Query(ctx, home, chain.Kind, question)
 }
 
+// auditReadersMax bounds the memory of readers, each of which holds a page of every log.
+const auditReadersMax = 4
+
 // AuditLines implements api.AuditLog.
 func (b *Backend) AuditLines(ctx context.Context, s chain.Selection, each func([]byte) error) error {
+	if err := b.auditReaders.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer b.auditReaders.Release(1)
 	return audit.Read(ctx, b.askAudit, s, each)
 }
 

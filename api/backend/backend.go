@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/auth/authority"
@@ -88,12 +90,14 @@ type Deps struct {
 	ClusterID func() string          // that the data directory belongs to, "" for none
 	Evicted   <-chan struct{}        // closed when this node has heard that it was
 
-	Report    func() Report // of this node
-	Ready     func() error  // see api.Cluster
-	NoQuorum  func() string // see health.Cluster
-	Init      func(context.Context, v1.InitRequest) error
-	Documents *settings.Settings                        // of the cluster
-	Decide    func(context.Context, meta.Command) error // commits what an operator wants, or says why not, in the errors of package api
+	Report   func() Report // of this node
+	Ready    func() error  // see api.Cluster
+	NoQuorum func() string // see health.Cluster
+	Init     func(context.Context, v1.InitRequest) error
+	// DeleteSite removes an edge site with its credentials.
+	DeleteSite func(ctx context.Context, id string) error
+	Documents  *settings.Settings                        // of the cluster
+	Decide     func(context.Context, meta.Command) error // commits what an operator wants, or says why not, in the errors of package api
 
 	Guard *guard.Guard          // commits what is safe
 	Load  func() Load           // of this node; it looks at the disk
@@ -149,12 +153,13 @@ type Backend struct {
 	Config
 	Deps
 	direct
-	logger *slog.Logger
+	logger       *slog.Logger
+	auditReaders *semaphore.Weighted
 }
 
 // New makes the backend of a node, which also answers what those of other nodes ask.
 func New(logger *slog.Logger, cfg Config, deps Deps) *Backend {
-	b := &Backend{cfg, deps, deps.Shards, logger}
+	b := &Backend{cfg, deps, deps.Shards, logger, semaphore.NewWeighted(auditReadersMax)}
 	report.Handle(b.Nodes, func(context.Context, struct{}) (Report, error) { return b.Report(), nil })
 	b.serveClients()
 	b.serveLoad()

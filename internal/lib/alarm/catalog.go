@@ -277,6 +277,10 @@ var catalog = []kind{
 		meaning: "Persistent sessions may lack acknowledged telemetry, after two overlapping faults. The readings are stored.",
 	},
 	{
+		code: PublishesUnread, severity: Critical, page: "guides/busy-clients.md",
+		meaning: "A connection ended while it waited for a limit or for room in the log, so its unread QoS 0 messages are lost.",
+	},
+	{
 		code: ConsumerLagging, severity: Warning, subject: "consumer/NAME", page: "guides/feed.md#lag-and-retention",
 		meaning: "A feed consumer is about to lose unread records.",
 	},

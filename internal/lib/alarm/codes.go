@@ -62,6 +62,7 @@ const (
 	QuarantineWaiting          Code = "quarantine_waiting"
 	QuarantineInvalid          Code = "quarantine_invalid"
 	SubscriberMessagesLost     Code = "subscriber_messages_lost"
+	PublishesUnread            Code = "publishes_unread"
 	SubscriberSlow             Code = "subscriber_slow"
 	ConsumerLagging            Code = "consumer_lagging"
 	ConsumerRecordsLost        Code = "consumer_records_lost"

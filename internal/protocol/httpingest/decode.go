@@ -1,6 +1,7 @@
 package httpingest
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"mime"
@@ -10,6 +11,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
@@ -44,22 +46,42 @@ func BodyIsLines(h http.Header) (bool, error) {
 	return false, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Type %q: use application/x-ndjson for one message per line, or application/json", text)
 }
 
-// Decompress undoes Content-Encoding. close gives back what it holds.
-func Decompress(body io.Reader, encoding string) (r io.Reader, close func(), err error) {
+// Decompress returns the body of a request without its Content-Encoding. close gives back what it holds.
+func Decompress(request *http.Request) (r io.Reader, close func(), err error) {
+	var body io.Reader = request.Body
+	encoding := request.Header.Get("Content-Encoding")
+	upload := inputmem.UploadOf(request.Context())
 	switch strings.ToLower(strings.TrimSpace(encoding)) {
 	case "", "identity":
 		return body, func() {}, nil
 	case "gzip", "x-gzip":
-		return &lazyGzip{src: body}, func() {}, nil
+		return upload.Reader(&lazyGzip{src: body}), func() {}, nil
 	case "zstd":
+		buffered := bufio.NewReader(body)
+		if err := upload.Add(zstdWindow(buffered)); err != nil {
+			return nil, nil, err
+		}
 		// Concurrency 1 decodes on our goroutine and starts none.
-		z, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowBytesMax), zstd.WithDecoderLowmem(true))
+		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowBytesMax), zstd.WithDecoderLowmem(true))
 		if err != nil {
 			return nil, nil, err
 		}
-		return &taggedReader{z}, z.Close, nil
+		return upload.Reader(&taggedReader{z}), z.Close, nil
 	}
 	return nil, nil, reply.Problemf(http.StatusUnsupportedMediaType, "unsupported Content-Encoding %q: use gzip, zstd or none", encoding)
+}
+
+// zstdWindow returns the memory that the first frame of a stream asks for. The decoder reports an invalid header.
+func zstdWindow(stream *bufio.Reader) int64 {
+	head, _ := stream.Peek(zstd.HeaderMaxSize)
+	var h zstd.Header
+	if h.Decode(head) != nil {
+		return 0
+	}
+	if h.SingleSegment {
+		return int64(min(h.FrameContentSize, zstdWindowBytesMax))
+	}
+	return int64(min(h.WindowSize, zstdWindowBytesMax))
 }
 
 // lazyGzip opens the stream at the first read: gzip.NewReader reads a header,

@@ -109,7 +109,7 @@ func (s *Server) publishPoints(w http.ResponseWriter, r *http.Request, p *params
 	if r.ContentLength > s.cfg.BodyBytesMax {
 		return reply.Counts{}, nil, bodyTooLong(s.cfg.BodyBytesMax)
 	}
-	raw, release, err := Decompress(r.Body, r.Header.Get("Content-Encoding"))
+	raw, release, err := Decompress(r)
 	if err != nil {
 		return reply.Counts{}, nil, err
 	}

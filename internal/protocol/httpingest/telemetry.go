@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -92,11 +93,10 @@ func (s *Server) postTelemetry(w http.ResponseWriter, r *http.Request, p *params
 	if err != nil {
 		return err
 	}
-	encoding := r.Header.Get("Content-Encoding")
 	if r.ContentLength > s.cfg.BodyBytesMax {
 		return bodyTooLong(s.cfg.BodyBytesMax)
 	}
-	raw, release, err := Decompress(r.Body, encoding)
+	raw, release, err := Decompress(r)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,9 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 func (s *Server) submit(r *http.Request, source decodingSplitter, key string, now func() int64, t *tally, timer *time.Timer) (number int, err error) {
 	ctx, parent := r.Context(), r.Header.Get("Traceparent")
 	order := new(telemetry.Order)
+	upload := inputmem.UploadOf(ctx)
 	for n := 0; ; n++ {
+		upload.Consumed(int64(s.cfg.MessageBytesMax)) // the previous message counts as in flight
 		if n == tracedLinesMax {
 			parent = unsampled(parent)
 		}

@@ -1,6 +1,7 @@
 package coap
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -46,6 +47,8 @@ type Login interface {
 type Config struct {
 	PayloadBytesMax int
 	SessionsMax     int
+	// BufferBytesMax bounds the requests in flight, the unfinished transfers and the cached responses together; 0 is 224 MiB.
+	BufferBytesMax int64
 	// Certificate returns the current server certificate. If it is nil, DTLS accepts only pre-shared keys.
 	Certificate func() (*tls.Certificate, error)
 	// Route finds the mapping rule for a path. If it is nil, there are none.
@@ -87,9 +90,11 @@ type Server struct {
 
 // New returns a server without sockets.
 func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Backend) *Server {
+	const full = inflightBytesMax + responseBytesMax + transferBytesMax
+	share := func(bytes int64) int64 { return bytes * min(cmp.Or(cfg.BufferBytesMax, full), full) / full }
 	s := &Server{
-		logger: logger, cfg: cfg, backend: backend, metrics: newMetrics(reg), inflight: semaphore.NewWeighted(inflightBytesMax),
-		responses: lru.New[exchangeKey, cached](responseBytesMax), transfers: lru.New[transferKey, *transfer](transferBytesMax),
+		logger: logger, cfg: cfg, backend: backend, metrics: newMetrics(reg), inflight: semaphore.NewWeighted(share(inflightBytesMax)),
+		responses: lru.New[exchangeKey, cached](share(responseBytesMax)), transfers: lru.New[transferKey, *transfer](share(transferBytesMax)),
 		logins: lru.New[loginKey, Login](loginsMax), pending: map[exchangeKey]bool{}, perPeer: map[peerID]int{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
