@@ -21,8 +21,9 @@ func groupParams() []*huma.Param {
 	count := &huma.Schema{Type: huma.TypeInteger, Minimum: new(1.0), Maximum: new(float64(rankMax))}
 	return []*huma.Param{
 		queryParam("by", "combine the devices that agree in these comma-separated fields: attribute names, tags of series, or group; sensor alone combines all devices; requires step", stringSchema()),
-		queryParam("attributes_at", "whether by uses the current attributes or those at the time of each reading",
-			&huma.Schema{Type: huma.TypeString, Enum: []any{"now", "reading"}, Default: "now"}),
+		queryParam("attributes_at", "whether by uses the current attributes or those at the time of each reading; the default is like reading, "+
+			"but takes the nearest known value instead of (unknown)",
+			&huma.Schema{Type: huma.TypeString, Enum: []any{"now", "reading"}}),
 		queryParam("top", "per bucket and sensor, return only this many devices or groups: those with the highest first aggregate; requires step", count),
 		queryParam("bottom", "like top, for the lowest values", count),
 		queryParam("partial", "let by, top and bottom omit the devices and periods that cannot be computed, and name them in warnings", &huma.Schema{Type: huma.TypeBoolean}),
@@ -65,7 +66,9 @@ func (p *params) grouping(q *bucketsQuery) {
 // attributesAt reads attributes_at.
 func (p *params) attributesAt(q *bucketsQuery) {
 	switch at := p.query.Get("attributes_at"); {
-	case at == "" || at == "now":
+	case at == "":
+		q.Nearest = len(q.By) > 0
+	case at == "now":
 	case at != "reading":
 		p.problem("invalid attributes_at %q: use now or reading", at)
 	case len(q.By) == 0:

@@ -43,6 +43,8 @@ type rowsQuestion[T any] struct {
 	// ask gives at most limit rows of a device; cursor resumes behind one of them.
 	ask    func(ctx context.Context, device string, limit int) ([]T, error)
 	cursor func(device string, last *T) string
+	// finish, if set, may reorder the rows of a device; cut says that its rows may go on in the next page.
+	finish func(ctx context.Context, device string, rows []T, cut bool) error
 	json   func(w io.Writer, parts []deviceRows[T], unknown []string, next string) error
 	csv    func(w io.Writer, parts []deviceRows[T]) error
 }
@@ -60,23 +62,28 @@ func (s *Server) getDevicesReadings(w http.ResponseWriter, r *http.Request, p *p
 			p.problem("%v", err)
 		}
 	}
+	queryOf := func(device string) store.Query {
+		q := q
+		if q.Device = device; device != first {
+			q.After = nil
+		}
+		return q
+	}
 	return answerRows(s, w, r, p, sel, &rowsQuestion[store.Point]{
 		first: first, limit: p.limit(v1.ReadingsLimitMax),
 		scan: func(ctx context.Context, limit int) ([]deviceRows[store.Point], bool, error) {
 			return s.scanReadings(ctx, sel, sensors, &q, limit)
 		},
 		ask: func(ctx context.Context, device string, limit int) ([]store.Point, error) {
-			q := q
-			if device != first {
-				q.After = nil
-			}
-			q.Device, q.Limit = device, limit
+			q := queryOf(device)
+			q.Limit = limit
 			return s.sensorReadings(ctx, q, sensors)
 		},
 		cursor: func(device string, last *store.Point) string {
-			q := q
-			q.Device = device
-			return encodeReadingCursor(&q, last)
+			return encodeReadingCursor(new(queryOf(device)), last)
+		},
+		finish: func(ctx context.Context, device string, rows []store.Point, cut bool) error {
+			return s.orderTies(ctx, queryOf(device), rows, cut)
 		},
 		json: writeDeviceReadings,
 		csv:  func(w io.Writer, parts []deviceRows[store.Point]) error { return writeDeviceCSV(w, parts, q.Include) },
@@ -111,6 +118,11 @@ func answerRows[T any](s *Server, w http.ResponseWriter, r *http.Request, p *par
 	if more {
 		last := &parts[len(parts)-1]
 		next = sealCursor(cursorDevices, sel.scope(), []byte(last.device+" "+q.cursor(last.device, &last.rows[len(last.rows)-1])))
+	}
+	for i := 0; i < len(parts) && q.finish != nil; i++ {
+		if err := q.finish(r.Context(), parts[i].device, parts[i].rows, more && i == len(parts)-1); err != nil {
+			return err
+		}
 	}
 	sayUnknown(w, missing)
 	sendRows(w, r, next, asCSV, func() error { return q.csv(w, parts) }, func() error { return q.json(w, parts, missing, next) })

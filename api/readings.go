@@ -105,7 +105,11 @@ func (s *Server) getReadings(w http.ResponseWriter, r *http.Request, p *params) 
 	if err != nil {
 		return err
 	}
+	cut := len(points) > limit && tied(&points[limit-1], &points[limit])
 	points, next := page(points, limit, func(p *store.Point) string { return encodeReadingCursor(&q, p) })
+	if err := s.orderTies(r.Context(), q, points, cut); err != nil {
+		return err
+	}
 	labeler.Label(q.Device, points)
 	if len(points) == 0 {
 		s.sayNobody(r.Context(), w, q.Device)

@@ -24,7 +24,7 @@ func (c *conn) classify(p *publish) {
 	case c.reader.oversize != nil || len(p.Payload) > c.b.cfg.PayloadBytesMax:
 		p.Device, _ = c.peek(p)
 		p.refusePermanently(mqttingest.CodeTooLarge) // 0x95 is not among the codes of an ack
-	case p.retain() && len(p.Payload) == 0: // it clears, and is no telemetry
+	case p.retain() && len(p.Payload) == 0 && (p.atEdge || topic.Kind != telemetry.TopicOther): // it only clears
 		p.forwardOnly = true
 	case p.atEdge && topic.Custom():
 		p.forwardOnly = true

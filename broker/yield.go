@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // A connection that sends as fast as it is acknowledged fills every queue between the broker and the disks, and nothing
@@ -64,6 +66,7 @@ type sendRate struct {
 	held      time.Duration // when a publish was last kept waiting, see waitLocked
 	flight    int64
 	latest    atomic.Int64 // see telemetry.Publish.Latest
+	stream    telemetry.Stream
 }
 
 func (c *conn) rateLocked() *sendRate {
@@ -234,6 +237,7 @@ func (c *conn) sentLocked(p *publish) {
 	}
 	r.flight += p.bytes
 	p.Latest = &r.latest
+	p.Stream = &r.stream
 }
 
 // answeredLocked takes note of the result of telemetry.

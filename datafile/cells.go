@@ -8,13 +8,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/transform"
 )
 
-// Cells reads a table of texts below a heading: a list of things, no measurements. Separator, encoding and packing are found
+// Cells reads a table of texts below a heading: a list of things, no measurements. Separator and packing are found
 // out as for those.
 type Cells struct {
 	Names []string // of the columns
@@ -26,7 +22,7 @@ type Cells struct {
 }
 
 // OpenCells opens a file, "-" for stdin.
-func OpenCells(path string, stdin io.Reader) (*Cells, error) {
+func OpenCells(path string, stdin io.Reader, encoding string) (*Cells, error) {
 	src, err := newSource(&Options{Path: path, Stdin: stdin})
 	if err != nil {
 		return nil, err
@@ -44,13 +40,17 @@ func OpenCells(path string, stdin io.Reader) (*Cells, error) {
 		c.Close()
 		return nil, fmt.Errorf("%s is a Parquet file: convert it to CSV", src.name)
 	}
-	r := bufio.NewReaderSize(c.content, headBytes)
-	head, err := r.Peek(headBytes)
-	if e := wide[wideOf(head)]; e != nil {
-		r = bufio.NewReaderSize(transform.NewReader(r, e.NewDecoder()), headBytes)
-		head, err = r.Peek(headBytes)
+	text, err := decoded(c.content, encoding)
+	if err != nil {
+		c.Close()
+		return nil, err
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	r := bufio.NewReaderSize(text, headBytes)
+	head, err := r.Peek(headBytes)
+	if first, _, _ := bytes.Cut(head, []byte{'\n'}); err == nil || errors.Is(err, io.EOF) {
+		err = refuseZeros(first)
+	}
+	if err != nil {
 		c.Close()
 		return nil, fmt.Errorf("read %s: %w", src.name, err)
 	}
@@ -91,7 +91,6 @@ func headingDelimiter(head []byte, eol byte) (best byte) {
 // Next is the next row that is not blank, with its line; io.EOF when there is none. A row that cannot be taken apart is an
 // error of its own, after which it goes on.
 func (c *Cells) Next() (line int64, cells []string, err error) {
-	latin := charmap.Windows1252.NewDecoder()
 	for {
 		if err := c.table.next(&c.record); err != nil {
 			return 0, nil, err
@@ -100,9 +99,6 @@ func (c *Cells) Next() (line int64, cells []string, err error) {
 			continue
 		}
 		for _, cell := range c.record.cells {
-			if !utf8.Valid(cell) {
-				cell = []byte(text(cell, latin))
-			}
 			cells = append(cells, strings.TrimSpace(string(cell)))
 		}
 		return c.record.line, cells, c.record.err

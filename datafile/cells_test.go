@@ -14,9 +14,9 @@ func wideText(s string) string { return strings.Join(strings.Split(s, ""), "\x00
 func TestCellsAreReadWhateverSeparatesThem(t *testing.T) {
 	for _, text := range []string{
 		"device;note\n\nlamp;\"hall, 4\"\n", "sep=;\ndevice;note\r\nlamp;hall, 4\r\n", "\ufeffdevice\tnote\nlamp\t hall, 4 ", "device,note\nlamp,\"hall, 4\"",
-		"device;note\rlamp;hall, 4\r", "\xff\xfe" + wideText("device\tnote\r\nlamp\thall, 4\r\n"), wideText("device;note\nlamp;hall, 4"),
+		"device;note\rlamp;hall, 4\r", "\xff\xfe" + wideText("device\tnote\r\nlamp\thall, 4\r\n"),
 	} {
-		c, err := OpenCells("-", strings.NewReader(text))
+		c, err := OpenCells("-", strings.NewReader(text), "")
 		if err != nil {
 			t.Errorf("%q: %v", text, err)
 			continue
@@ -30,10 +30,13 @@ func TestCellsAreReadWhateverSeparatesThem(t *testing.T) {
 		}
 		c.Close()
 	}
-	if _, err := OpenCells("-", strings.NewReader("\n")); err == nil {
+	if _, err := OpenCells("-", strings.NewReader("\n"), ""); err == nil {
 		t.Error("an empty file is opened")
 	}
-	c, err := OpenCells("-", strings.NewReader("device,note\nlamp,K\xfcche\n"))
+	if _, err := OpenCells("-", strings.NewReader(wideText("device\nlamp")), ""); err == nil || !strings.Contains(err.Error(), "--encoding") {
+		t.Errorf("UTF-16 without a mark gives %v", err)
+	}
+	c, err := OpenCells("-", strings.NewReader("device,note\nlamp,K\xfcche\n"), "windows-1252")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,8 @@ func (d *decider) collisionRole(i int) (collision.Role, bool) {
 		return 0, false
 	case slices.ContainsFunc(d.opt.Map, func(m string) bool { return m == name+"="+IsSkip || m == name+"="+name }):
 		return collision.Accepted, true
-	case slices.Contains(d.opt.Sensors, name) || nameIs(name, besideNames) || hasWord(name, remarkWords) || hasWord(name, stateWords):
+	case slices.Contains(d.opt.Sensors, name) || nameIs(name, besideNames) || hasWord(name, remarkWords) || hasWord(name, stateWords),
+		text && d.mostly(i, func(cell string) bool { return strings.HasPrefix(cell, "{") }):
 		return 0, false
 	case why == "row number" || numbersRecords(name) || isSensor(is):
 		return collision.Measured, true

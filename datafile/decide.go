@@ -2,6 +2,7 @@ package datafile
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -169,7 +170,7 @@ func (d *decider) marks() error {
 		comma = d.f.Delimiter == ";"
 	case thousands[0] != thousands[1]:
 		comma = thousands[1] > thousands[0]
-	case either[0] > 0 && d.f.Delimiter != ";" || mixed && d.f.Delimiter == ";" && !d.opt.Judge:
+	case either[0] > 0 && d.f.Delimiter != ";" || (mixed || either[1] > 0) && d.f.Delimiter == ";" && !d.opt.Judge:
 		name := d.names[unclear]
 		if err := d.unclear("column %s has numbers like %s, with an ambiguous separator: set the decimal separator with --decimal . or --decimal ,", shown(name), d.example(unclear)); err != nil {
 			return err
@@ -227,9 +228,38 @@ func (d *decider) device() error {
 	if i < 0 {
 		return fmt.Errorf("no device column found: use --device (a column or a template like pump-{column}) or --device-id; the columns are %s", listed(d.names))
 	}
+	if doubt := d.deviceDoubt(i); doubt != "" {
+		return fmt.Errorf("no device column found: %s %s; use --device-id, --device with another column, or --device %[1]s if these are device ids", d.names[i], doubt)
+	}
 	d.f.Device = d.names[i]
 	d.f.Columns[i].Is = IsDevice
 	return nil
+}
+
+// roundedID matches a long number that a spreadsheet has shortened, such as 8.61234E+14.
+var roundedID = regexp.MustCompile(`^[0-9][.,][0-9]+E\+[0-9]+$`)
+
+// deviceDoubt says why a column may not name the devices despite its name, or returns "".
+func (d *decider) deviceDoubt(i int) string {
+	const uniqueRowsMin, keyBytesMin = 20, 24 // a few distinct names are usual, unless they are as long as a generated key
+	c, rows := &d.p.columns[i], d.p.rows
+	distinct, shortest := map[string]bool{}, keyBytesMin
+	for _, row := range rows {
+		cell := cellAt(row, i)
+		if roundedID.MatchString(cell) {
+			return fmt.Sprintf("has numbers like %s, whose last digits a spreadsheet has dropped", cell)
+		}
+		distinct[cell] = true
+		shortest = min(shortest, len(cell))
+	}
+	switch {
+	case plainName(d.names[i]) != "id":
+	case c.empty > c.filled():
+		return "is empty in most rows"
+	case len(distinct) == len(rows) && (len(rows) >= uniqueRowsMin || len(rows) > 1 && shortest == keyBytesMin):
+		return "looks like the key of a record, as every value is unique"
+	}
+	return ""
 }
 
 // others refuses to store several devices as one.

@@ -99,7 +99,11 @@ func (f *File) times() string {
 	case unitExcel, unitExcelUS:
 		parts = append(parts, "spreadsheet dates")
 	}
-	switch fm.DateOrder {
+	order := fm.DateOrder
+	if f.dayFirst {
+		order = orderDMY
+	}
+	switch order {
 	case orderDMY:
 		parts = append(parts, "day first")
 	case orderMDY:

@@ -9,7 +9,8 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
 // detect fills in the format.
@@ -47,6 +48,7 @@ func (f *File) detect() error {
 	f.Notes, f.LeftOut = d.notes, append(f.LeftOut, d.left...)
 	for _, c := range d.times {
 		f.cover(&c.best().evidence)
+		f.dayFirst = c.best().readsDayFirst()
 		f.zoneless = f.zoneless || f.Format.TimeZone == "" && !c.name.utc && c.best().zoned < c.best().read
 	}
 	return nil
@@ -77,32 +79,24 @@ func head(r io.Reader) (b []byte, whole bool, err error) {
 }
 
 func (f *File) detectText(d *decider, c *content) error {
-	b, whole, err := head(c)
+	text, err := decoded(c, f.Format.Encoding)
 	if err != nil {
+		return err
+	}
+	b, whole, err := head(text)
+	if err != nil && !f.cutsCharacter(err) {
 		return fmt.Errorf("read: %w", err)
 	}
 	whole = whole && !f.partial()
-	if f.Format.Encoding == "" {
-		f.Format.Encoding = wideOf(b)
-	}
-	if e := wide[strings.ToLower(f.Format.Encoding)]; e != nil {
-		if b, err = e.NewDecoder().Bytes(b[:len(b)&^3]); err != nil {
-			return fmt.Errorf("read as %s: %w", f.Format.Encoding, err)
-		}
-	}
-	text := bytes.TrimPrefix(b, bom)
-	first, _, _ := bytes.Cut(text, []byte{'\n'}) // further down, a logger that lost its power leaves zeroes
+	first, _, _ := bytes.Cut(b, []byte{'\n'}) // further down, a logger that lost its power leaves zeroes
 	switch {
 	case len(b) == 0:
 		return errEmpty
-	case len(bytes.TrimSpace(text)) == 0 && whole:
+	case len(bytes.TrimSpace(b)) == 0 && whole:
 		return fmt.Errorf("%w except for whitespace", errEmpty)
-	case bytes.IndexByte(first, 0) >= 0:
-		return fmt.Errorf("not a text file: byte %d is zero", bytes.IndexByte(first, 0)+1)
 	}
-	if f.Format.Encoding == "" && !utf8.Valid(cutRune(b, whole)) {
-		f.Format.Encoding = windows1252
-		d.note("the text is not UTF-8 and is read as %s: override with --encoding", windows1252)
+	if err := refuseZeros(first); err != nil {
+		return err
 	}
 	if k := f.Format.Kind; k == "" || k == KindAuto {
 		f.Format.Kind = kindOfText(f.src.path, b)
@@ -116,12 +110,10 @@ func (f *File) detectText(d *decider, c *content) error {
 	return f.detectTable(d, b)
 }
 
-// cutRune drops the beginning of a letter at the end of a sample.
-func cutRune(b []byte, whole bool) []byte {
-	for i := 0; !whole && i < utf8.UTFMax && len(b) > 0 && !utf8.Valid(b[max(0, len(b)-utf8.UTFMax):]); i++ {
-		b = b[:len(b)-1]
-	}
-	return b
+// cutsCharacter reports whether a read error may come from the end of a sample. Otherwise the import meets it again.
+func (f *File) cutsCharacter(err error) bool {
+	invalid, ok := errors.AsType[*bom.InvalidError](err)
+	return ok && f.partial() && invalid.Line > keptRows
 }
 
 // kindOfText decides by the name, then by the first letter.
@@ -144,7 +136,7 @@ func kindOfText(path string, b []byte) string {
 
 // beginsAsJSON tells JSON from a table that begins with a title such as [Logger], or with a name in brackets.
 func beginsAsJSON(name string, b []byte) bool {
-	b = bytes.TrimSpace(bytes.TrimPrefix(b, bom))
+	b = bytes.TrimSpace(b)
 	if len(b) == 0 || b[0] != '{' && b[0] != '[' {
 		return false
 	}
@@ -240,7 +232,7 @@ func (f *File) detectTable(d *decider, b []byte) error {
 	if text := bytes.TrimRight(b, "\r"); bytes.IndexByte(text, '\n') < 0 && bytes.IndexByte(text, '\r') >= 0 {
 		eol, fm.LineEnd = '\r', "cr"
 	}
-	fm.Influx = fm.Influx || influxHead(bytes.TrimPrefix(b, bom))
+	fm.Influx = fm.Influx || influxHead(b)
 	fm.Bordered = bordered(b)
 	delimiter, said, err := delimiterOf(fm.Delimiter)
 	if err != nil {
@@ -317,15 +309,11 @@ func (f *File) heading(d *decider, rows []sampled) error {
 			}
 		}
 	}
-	dec, err := decoderOf(fm.Encoding)
-	if err != nil {
-		return err
-	}
 	for i, n := range h.names {
-		h.names[i] = text([]byte(strings.TrimSpace(n)), dec)
+		h.names[i] = strings.TrimSpace(n)
 		if i < len(h.units) && h.units[i] != "" {
 			d.labels = appendZoneIn(d.labels, h.units[i])
-			d.note("column %s: the units row says %s", shown(h.names[i]), shown(text([]byte(h.units[i]), dec)))
+			d.note("column %s: the units row says %s", shown(h.names[i]), shown(h.units[i]))
 		}
 	}
 	d.names, d.unitCells = h.names, h.units
@@ -352,7 +340,8 @@ func (f *File) surveyed(d *decider) error {
 	}
 	d.p.widen(len(d.names))
 	err = d.p.survey(rs)
-	if err != nil && (d.p.n == 0 || !f.src.once() && f.Format.Kind == KindJSON || f.Format.Kind == KindParquet) {
+	_, invalid := errors.AsType[*bom.InvalidError](err)
+	if err != nil && (invalid && !f.cutsCharacter(err) || d.p.n == 0 || !f.src.once() && f.Format.Kind == KindJSON || f.Format.Kind == KindParquet) {
 		return err
 	}
 	if !f.partial() {
@@ -360,10 +349,6 @@ func (f *File) surveyed(d *decider) error {
 	}
 	d.learn(rs)
 	d.p.widen(len(d.names))
-	if f.Format.Encoding == "" && slices.ContainsFunc(d.p.columns, func(c column) bool { return c.invalid }) {
-		f.Format.Encoding = windows1252
-		d.note("some text is not UTF-8 and is read as %s: override with --encoding", windows1252)
-	}
 	return nil
 }
 

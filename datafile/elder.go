@@ -16,7 +16,7 @@ func (f *File) elder() error {
 	if err != nil {
 		return err
 	}
-	first, rest, _ := bytes.Cut(bytes.TrimPrefix(b, bom), []byte{'\n'})
+	first, rest, _ := bytes.Cut(b, []byte{'\n'})
 	first = bytes.TrimRight(first, "\r")
 	fm, opt := &f.Format, &f.opt
 	names, err := f.elderNames(first)
@@ -128,10 +128,6 @@ func (f *File) compare() error {
 		return err
 	}
 	defer done()
-	dec, err := decoderOf(fm.Encoding)
-	if err != nil {
-		return err
-	}
 	var r record
 	for r.line < fm.Header {
 		if err := rs.next(&r); errors.Is(err, io.EOF) {
@@ -146,7 +142,7 @@ func (f *File) compare() error {
 	for i, want := range fm.Columns {
 		got := ""
 		if i < len(r.cells) {
-			got = text(bytes.TrimSpace(r.cells[i]), dec)
+			got = string(bytes.TrimSpace(r.cells[i]))
 		}
 		if i == 0 && !strings.HasPrefix(want.Name, "#") {
 			got = strings.TrimLeft(got, "# ")

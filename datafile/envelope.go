@@ -150,7 +150,7 @@ func (f *File) detectNesting(head []byte) {
 
 // surveyEnvelopes returns the values of the first repeated envelope with measurements, and those of the first record.
 func surveyEnvelopes(head []byte, f *Format) (outer, inner []inherited) {
-	d := newDocument(bytes.NewReader(withoutNaN(bytes.TrimPrefix(head, bom))), newKeys(nil, true), f.Records)
+	d := newDocument(bytes.NewReader(withoutNaN(head)), newKeys(nil, true), f.Records)
 	seen := 0
 	d.onClose = func(closed *frame) {
 		if len(closed.path) != d.envelopeDepth() || !d.leadsToRecords(closed.path) {
@@ -193,7 +193,7 @@ func recordsOfLines(first, head []byte) (string, error) {
 
 // validLines omits the lines of NDJSON that would end a survey early.
 func validLines(head []byte) (valid []byte) {
-	for line := range bytes.Lines(bytes.TrimPrefix(head, bom)) {
+	for line := range bytes.Lines(head) {
 		if line = withoutNaN(line); json.Valid(line) {
 			valid = append(valid, line...)
 		}

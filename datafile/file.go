@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/xuri/excelize/v2"
 	"golang.org/x/text/transform"
@@ -21,6 +20,7 @@ type File struct {
 
 	src      *source
 	opt      Options
+	dayFirst bool  // by convention, without Format.DateOrder
 	zoneless bool  // times name no zone, and none was said
 	timed    bool  // from and to are known
 	from, to int64 // earliest and latest time, microseconds
@@ -112,9 +112,10 @@ func (f *File) records(grow bool, names []string) (rs records, done func(), err 
 		end := done // a result, too
 		return fm.clocks(w, names, true), func() { w.close(); end() }, nil
 	}
-	var text io.Reader = c
-	if e := wide[strings.ToLower(fm.Encoding)]; e != nil {
-		text = e.NewDecoder().Reader(c)
+	text, err := decoded(c, fm.Encoding)
+	if err != nil {
+		done()
+		return nil, nil, err
 	}
 	if grow && f.partial() && (fm.Kind == KindCSV || fm.Kind == KindLineProtocol) {
 		text = &wholeLines{r: text}

@@ -181,7 +181,7 @@ func (o *Options) Validate() error {
 	if _, err := newZone(o.TimeZone); err != nil {
 		errs = append(errs, err)
 	}
-	if _, err := decoderOf(o.Encoding); err != nil {
+	if _, err := encodingNamed(o.Encoding); err != nil {
 		errs = append(errs, err)
 	}
 	for _, m := range o.Map {

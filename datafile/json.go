@@ -213,7 +213,7 @@ func (j *jsonLines) next(r *record) error {
 		return err
 	}
 	if r.line == 1 {
-		text = bytes.TrimPrefix(text, bom)
+		text = bytes.TrimPrefix(text, joinedMark)
 	}
 	trimmed := bytes.TrimSpace(text)
 	r.raw = text

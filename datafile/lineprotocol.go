@@ -52,7 +52,7 @@ func isExportHeader(line []byte) bool {
 func isLineProtocol(head []byte) bool {
 	parser := lineprotocol.NewReader(nil, naming.Rule{Device: untagged}, lineprotocol.Auto)
 	seen, valid := 0, 0
-	for line := range bytes.Lines(bytes.TrimPrefix(head, bom)) {
+	for line := range bytes.Lines(head) {
 		if line = bytes.TrimSpace(line); isExportHeader(line) {
 			continue
 		}
@@ -71,7 +71,7 @@ func isLineProtocol(head []byte) bool {
 func (p *points) next(r *record) error {
 	*r = record{line: p.l.number + 1, offset: p.l.offset}
 	text, long, err := p.l.next()
-	switch text = bytes.TrimLeft(bytes.TrimPrefix(text, bom), " \t"); {
+	switch text = bytes.TrimLeft(bytes.TrimPrefix(text, joinedMark), " \t"); {
 	case err != nil:
 	case long:
 		r.err = errLong

@@ -126,8 +126,8 @@ func (l *lines) at(from int) (end, next int, ok bool) { return l.find(from, quot
 
 func trimEnd(text []byte) []byte { return bytes.TrimRight(text, "\r\n") }
 
-// bom is the byte order mark of UTF-8.
-var bom = []byte("\xef\xbb\xbf")
+// joinedMark is the byte order mark that begins a line where two files were joined.
+var joinedMark = []byte("\xef\xbb\xbf")
 
 // blanks as a delimiter means runs of blanks and tabs.
 const blanks = 0

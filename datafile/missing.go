@@ -2,6 +2,7 @@ package datafile
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -61,7 +62,10 @@ func usualMarker(cell []byte) (float64, bool) {
 	return looseFloat(string(cell))
 }
 
-// markers points out usual markers that lie far from the other values of their column.
+// noMarkers in Options.NoValue says that all other numbers are measurements.
+const noMarkers = "none"
+
+// markers refuses usual markers that lie far from the other values of their column.
 func (d *decider) markers() error {
 	columns, counts := map[float64][]string{}, map[float64]int64{}
 	for i, c := range d.f.Columns {
@@ -72,7 +76,12 @@ func (d *decider) markers() error {
 		}
 	}
 	for _, x := range slices.Sorted(maps.Keys(columns)) {
-		d.note("%s is likely a marker for a missing value (count %d, in %s), but is read as a number: leave it out with --no-value=%[1]s", strconv.FormatFloat(x, 'f', -1, 64), counts[x], listed(columns[x]))
+		const format = "%s is likely a marker for a missing value (count %d, in %s)"
+		marker := strconv.FormatFloat(x, 'f', -1, 64)
+		if !d.opt.Judge && !slices.Contains(d.opt.NoValue, noMarkers) {
+			return fmt.Errorf(format+": leave it out with --no-value=%[1]s, or store it with --no-value="+noMarkers, marker, counts[x], listed(columns[x]))
+		}
+		d.note(format+", but is read as a number: leave it out with --no-value=%[1]s", marker, counts[x], listed(columns[x]))
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/sluice-iot/sluice/internal/lib/moment"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -56,7 +55,6 @@ type column struct {
 	most   int64
 
 	dated, clocked, both int64             // cells among the first datesRows with a date alone, a time of day alone, both
-	invalid              bool              // some text is no UTF-8
 	faults               int64             // cells with one of errorWords
 	markers              map[float64]int64 // see usualMarker
 
@@ -263,7 +261,6 @@ func (c *column) other(cell []byte) {
 	if _, ok := c.words[string(cell)]; ok || len(c.words) < wordsMax {
 		c.words[string(cell)]++
 	}
-	c.invalid = c.invalid || !utf8.Valid(cell)
 	c.texts++
 }
 

@@ -21,7 +21,7 @@ type timeForm struct {
 var timeForms = []timeForm{
 	{"Logged", time.RFC3339Nano, time.Millisecond, ""},
 	{"time", "2006/1/2 <h>:4:5", time.Second, ""},
-	{"Zeit", "02.01.06 15:04", time.Minute, ""},
+	{"Zeit", "02.01.06 15:04", time.Minute, orderDMY},
 	{"time", "2/1/2006 15:04:05", time.Second, orderDMY},
 	{"when", "1/2/06 3:04 PM", time.Minute, orderMDY},
 	{"date", "02-Jan-2006", 24 * time.Hour, ""},

@@ -241,7 +241,7 @@ func (s *survey) list(path []string) (timed bool, err error) {
 
 // isLines reports that a text of JSON has one value a line.
 func isLines(head []byte, whole bool) bool {
-	rest := bytes.TrimPrefix(head, bom)
+	rest := head
 	valid, seen := 0, 0
 	for seen < 20 && len(rest) > 0 {
 		var line []byte
@@ -285,7 +285,7 @@ func isMessages(raw []byte) bool {
 // firstValue is the first record of a JSON input, for isMessages.
 func firstValue(head []byte, kind, records string) []byte {
 	if kind == KindNDJSON {
-		for l := range bytes.Lines(bytes.TrimPrefix(head, bom)) {
+		for l := range bytes.Lines(head) {
 			if l = bytes.TrimSpace(l); len(l) > 0 && json.Valid(l) {
 				return l
 			}

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"unicode"
 
-	"golang.org/x/text/encoding"
-
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -60,7 +58,6 @@ type reader struct {
 	rs         records
 	f          *Format
 	clock      clock
-	decoder    *encoding.Decoder
 	marks      marks
 	missing    missing
 	units      map[uint64]string // see seriesUnit
@@ -94,9 +91,6 @@ func newReader(f *Format, rs records) (*reader, error) {
 	if f.Kind == KindLineProtocol {
 		r.clock.unit = unitSeconds // of the payload
 		return r, nil
-	}
-	if r.decoder, err = decoderOf(f.Encoding); err != nil {
-		return nil, err
 	}
 	r.marks = marks{decimal: '.'}
 	if f.Decimal != "" {
@@ -254,7 +248,7 @@ func (r *reader) read(row *Row, cells [][]byte) (err error) {
 	}
 	for _, a := range r.attributes {
 		if cell := cellAt(cells, a.column); !isEmpty(cell) {
-			row.Attributes = append(row.Attributes, Value{Sensor: a.name, Key: a.key, Text: quote(text(cell, r.decoder))})
+			row.Attributes = append(row.Attributes, Value{Sensor: a.name, Key: a.key, Text: quote(string(cell))})
 		}
 	}
 	if r.f.Elder != nil && !row.Timed && len(row.Bad) > 0 {
@@ -281,7 +275,7 @@ func (r *reader) named(name []byte, behind string) (*sensorColumn, error) {
 	if s := r.names[string(name)]; s != nil {
 		return s, nil
 	}
-	stored := telemetry.Key{Sensor: spreadsheet.Unprotect(text(name, r.decoder))}
+	stored := telemetry.Key{Sensor: spreadsheet.Unprotect(string(name))}
 	if r.f.Kind == KindParquet {
 		stored = telemetry.ParseKey(string(name))
 	}
@@ -302,7 +296,7 @@ func (r *reader) deviceOf(cells [][]byte) (string, error) {
 	if string(raw) == r.lastName && r.lastID != "" {
 		return r.lastID, nil
 	}
-	name := spreadsheet.Unprotect(text(raw, r.decoder))
+	name := spreadsheet.Unprotect(string(raw))
 	id := name
 	if !telemetry.ValidDeviceID(id) && !isEmpty(raw) && !strings.ContainsFunc(name, unicode.IsControl) {
 		id = telemetry.DeviceIDOf(name)

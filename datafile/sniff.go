@@ -74,7 +74,7 @@ func delimiterName(d byte) string {
 
 // sepLine reads the first line sep=; that spreadsheets understand.
 func sepLine(head []byte) (d byte, ok bool) {
-	first, _, _ := bytes.Cut(bytes.TrimPrefix(head, bom), []byte{'\n'})
+	first, _, _ := bytes.Cut(head, []byte{'\n'})
 	first = bytes.Trim(first, "\r\" ")
 	if len(first) == 5 && bytes.EqualFold(first[:4], []byte("sep=")) {
 		return first[4], true

@@ -17,9 +17,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
 )
 
 const (
@@ -341,39 +338,4 @@ func foreign(name string, magic []byte) error {
 		}
 	}
 	return nil
-}
-
-// Encodings whose bytes are turned into UTF-8 before lines are looked for. All others keep the signs
-// that separate lines and fields, so only cells are turned.
-var wide = map[string]encoding.Encoding{
-	"utf-16le": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "utf-16be": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
-	"utf-32le": utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), "utf-32be": utf32.UTF32(utf32.BigEndian, utf32.UseBOM),
-}
-
-// wideOf recognises these by a byte order mark, or by the zeroes beside Latin letters.
-func wideOf(head []byte) string {
-	switch {
-	case bytes.HasPrefix(head, []byte("\xff\xfe\x00\x00")):
-		return "utf-32le"
-	case bytes.HasPrefix(head, []byte("\x00\x00\xfe\xff")):
-		return "utf-32be"
-	case bytes.HasPrefix(head, []byte("\xff\xfe")):
-		return "utf-16le"
-	case bytes.HasPrefix(head, []byte("\xfe\xff")):
-		return "utf-16be"
-	}
-	head = head[:min(len(head), 512)&^1]
-	var zeroes [2]int
-	for i, b := range head {
-		if b == 0 {
-			zeroes[i&1]++
-		}
-	}
-	switch half := len(head) / 2; {
-	case half > 2 && zeroes[1] > half*3/4 && zeroes[0] < half/8:
-		return "utf-16le"
-	case half > 2 && zeroes[0] > half*3/4 && zeroes[1] < half/8:
-		return "utf-16be"
-	}
-	return ""
 }

@@ -120,7 +120,7 @@ func (t *table) record(r *record) (text []byte, err error) {
 // first drops the byte order mark from the first line.
 func (t *table) first(text []byte) []byte {
 	if t.l.offset == 0 || t.l.number == 0 {
-		return bytes.TrimPrefix(text, bom)
+		return bytes.TrimPrefix(text, joinedMark)
 	}
 	return text
 }

@@ -30,7 +30,7 @@ func (d *decider) checkTime() error {
 			d.note("check column %s: %s", shown(c.template), doubt)
 			doubt = ""
 		}
-		if problem := cmp.Or(d.lostClock(c), d.lostPart(c), d.packedDate(c), doubt); problem != "" {
+		if problem := cmp.Or(d.lostClock(c), d.lostPart(c), d.packedDate(c), d.repeatedHours(c), d.yearFirst(c), doubt); problem != "" {
 			if err := d.unclear("column %s: %s", shown(c.template), problem); err != nil {
 				return err
 			}

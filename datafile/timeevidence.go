@@ -24,6 +24,7 @@ type evidence struct {
 	restarts         int64 // falls to the first time
 	withinMonth      bool  // some step is not from the first of a month to the first of another
 
+	repeats  repeats
 	notation notation
 	leap     instance // the first time that is weeks from its predecessor and written differently
 }
@@ -83,6 +84,7 @@ func (e *evidence) add(us, line int64, cell []byte) {
 		e.latest.set(us, line, cell)
 	}
 	written := notationOf(cell)
+	e.repeats.add(e.last, us, e.read > 0)
 	if e.read == 0 {
 		e.first = us
 	} else if us != e.last {

@@ -125,9 +125,9 @@ func (r *reader) recorded(row *Row) (*Recorded, error) {
 	for i, c := range r.f.Columns {
 		switch cell := cellAt(r.rec.cells, i); {
 		case c.Part == partTopic:
-			m.Topic = text(cell, r.decoder)
+			m.Topic = string(cell)
 		case c.Part == partPayload:
-			m.Payload = []byte(text(cell, r.decoder))
+			m.Payload = []byte(string(cell))
 		case (c.Part == partMember || isSensor(c.Is)) && len(cell) > 0: // keys that a pipe brings later become sensors
 			m.Fields = append(m.Fields, Value{Sensor: c.Name, Text: r.memberOf(cell)})
 		}
@@ -151,7 +151,7 @@ func (r *reader) memberOf(cell []byte) []byte {
 	case jsonNumber.Match(cell):
 		return cell
 	}
-	return quote(text(cell, r.decoder))
+	return quote(string(cell))
 }
 
 // readPoint reads line protocol that is known to be valid.

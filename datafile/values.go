@@ -144,7 +144,7 @@ func (r *reader) number(row *Row, v, sensor *sensorColumn, cell []byte, cells []
 	}
 	target := v.unit
 	if unit == "" && !isEmpty(beside) {
-		unit = text(beside, r.decoder)
+		unit = string(beside)
 		if target, err = r.seriesUnit(row, sensor.name, cmp.Or(target, unit)); err != nil {
 			return nil, err
 		}
@@ -194,7 +194,7 @@ func (r *reader) word(out *Value, column *Column, cell []byte) error {
 	if !column.States || malformed && !n.read().bad || cell[0] == '#' && errorWords[strings.ToLower(string(cell))] || cell[0] == '{' && bytes.ContainsAny(cell, `":`) {
 		return errNotNumber
 	}
-	state := spreadsheet.Unprotect(text(cell, r.decoder))
+	state := spreadsheet.Unprotect(string(cell))
 	if len(state) > telemetry.StateBytesMax {
 		return fmt.Errorf("is longer than the %d bytes of a text state", telemetry.StateBytesMax)
 	}

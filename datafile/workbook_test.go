@@ -138,6 +138,12 @@ func TestEncodingsAndPackings(t *testing.T) {
 		}
 		o := Options{Path: path}
 		o.DeviceID = "d"
+		if declared := map[string]string{"Windows-1252": "windows-1252", "UTF-16 without a mark": "utf-16le"}[name]; declared != "" {
+			if got, err := rowsOf(o, b); err == nil || !strings.Contains(err.Error(), "--encoding") {
+				t.Errorf("%s without a declaration: got %s, %v", name, got, err)
+			}
+			o.Encoding = declared
+		}
 		if _, got := readFile(t, o); got != want {
 			t.Errorf("%s: got %s", name, got)
 		}

@@ -29,7 +29,7 @@ func TestClosingEndsTheCredentialsOfAnonymousCallers(t *testing.T) {
 	guest.run(0, "", "token create second --role admin")
 
 	guest.run(0, "", "cluster invite stranger")
-	guest.run(0, "", "gateway create shed")
+	guest.run(0, "", "gateway create shed --devices shed-*")
 
 	owner.run(1, "", "cluster security close", "invitation/stranger", "2 device credentials", "token/guest", "token/second", "device/intruder")
 	owner.run(1, "", "cluster security close --confirm", "--revoke-devices", "not closed")

@@ -2,8 +2,10 @@ package ingest
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -25,6 +27,9 @@ func noteLosses(waiters []waiter, losses []readings.Loss) {
 			return
 		}
 		t := waiters[loss.Message]
+		if loss.Misfit != "" {
+			t.pipeline.cfg.Trace.CheckLoss(&telemetry.Message{Device: loss.Device, Received: clock.Micros(time.Now()), Loss: loss.Misfit})
+		}
 		t.mu.Lock()
 		if t.result.Note == "" {
 			t.result.Note = loss.String()

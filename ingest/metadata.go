@@ -17,8 +17,16 @@ func readMetadata(names []string, messages []telemetry.Message) {
 			if !slices.Contains(names, a.Key) || !acceptsSensor(m, a.Key) {
 				continue
 			}
-			if value, ok := a.Number(); ok {
+			value, ok := a.Number()
+			if !ok {
+				var unit string
+				value, unit = telemetry.TextValue("", a.Value)
+				ok = unit != ""
+			}
+			if ok {
 				m.Readings = append(m.Readings, telemetry.Reading{Sensor: a.Key, Value: value})
+			} else if value.Kind == telemetry.KindNull {
+				m.Absent = append(m.Absent, a.Key)
 			}
 		}
 	}

@@ -51,8 +51,12 @@ type Config struct {
 	Replayed func() time.Time
 	// RetentionMin returns the shortest period of the retention rules, or 0 if there is none. It may be nil.
 	RetentionMin func() time.Duration
+	// TimeRetention returns the age of its timestamp at which the store removes a reading, or 0. It may be nil.
+	TimeRetention func() time.Duration
 	// FromMetadata returns the metadata keys whose numbers are also readings. It may be nil.
 	FromMetadata func() []string
+	// TakesHints reports whether the shards are at the feature level of telemetry.Message.AddHints. It may be nil.
+	TakesHints func() bool
 }
 
 // Validate returns every problem of the configuration.
@@ -190,7 +194,7 @@ func (p *Pipeline) publish(pub *telemetry.Publish, began time.Duration, done fun
 	t.publish = pub
 	pub.Readings = 0
 	for i := range msgs {
-		pub.Readings += int32(len(msgs[i].Readings))
+		pub.Readings += int32(msgs[i].CountValues())
 	}
 	if period := p.cfg.RoundPeriod; period > 0 {
 		t.ticket = p.publishers.begin(pub, time.Since(p.started), period)
@@ -261,12 +265,20 @@ func (p *Pipeline) parse(ps *parser, pub *telemetry.Publish) (msgs []telemetry.M
 		return pub.Parsed, nil
 	}
 	if ps.messages, err = pub.Messages(ps.scanner, ps.messages[:0]); err == nil {
+		if p.isExpired(pub, ps.messages) {
+			ps.messages = quarantineExpired(pub, ps.messages)
+		}
 		if p.cfg.FromMetadata != nil {
 			readMetadata(p.cfg.FromMetadata(), ps.messages)
 		}
 		p.stamper.Stamp(pub, ps.messages)
 		if pub.Bridged != nil {
 			bridge.Mark(pub.Bridged, ps.messages)
+		}
+		for i := range ps.messages {
+			if m := &ps.messages[i]; len(m.Extents)+len(m.Spellings) > 0 && p.cfg.TakesHints != nil && p.cfg.TakesHints() {
+				m.AddHints()
+			}
 		}
 	}
 	return ps.messages, err

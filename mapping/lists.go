@@ -240,6 +240,13 @@ func (c *context) list(base, name string, keys []string, v gjson.Result, depth i
 		}
 	}
 	past := c.historyOf(name, keys, elements)
+	switch {
+	case len(pairs) > 0 || past != nil: // such lists name only the values that are new
+	case len(c.rule.listBy) > 0:
+		c.noteExtent(name, telemetry.HintKeyedList, len(elements))
+	default:
+		c.noteExtent(name, telemetry.HintList, len(elements))
+	}
 	for i := 0; i < len(elements) && err == nil; i++ {
 		position := strconv.Itoa(i)
 		switch at := append(slices.Clip(keys), position); {

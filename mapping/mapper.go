@@ -190,7 +190,7 @@ func (m *Mapper) Replay(p *telemetry.Publish) bool {
 
 func (m *Mapper) publish(p *telemetry.Publish, msg *Message) bool {
 	r := m.rules.Load().ruleFor(p.Topic, p.Payload)
-	if r == nil || r.passes(p.Payload) {
+	if r == nil || r.passes(p.Payload) && !r.endsValues(p.Topic) {
 		return false
 	}
 	outcome := m.read(r, msg, p, nil)
@@ -216,7 +216,9 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 		}
 	}
 	var err error
-	if decoders[r.kind] != nil {
+	if len(msg.Payload) == 0 && r.kind != kindProtobuf {
+		c.endAll(msg.Device)
+	} else if decoders[r.kind] != nil {
 		err = m.decoder(r.kind).Decode(msg, c.out)
 	} else if c.payload, err = r.document(msg); err == nil {
 		if c.keepsMetadata(msg.Topic) {
@@ -242,6 +244,7 @@ func (m *Mapper) read(r *rule, msg *Message, p *telemetry.Publish, explain func(
 	}
 	m.checkSources(c, msg)
 	p.Loss = c.loss
+	p.Extents = c.extents
 	if own(&r.topic) {
 		p.Device = "" // the messages name their devices
 	}

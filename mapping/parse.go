@@ -243,6 +243,11 @@ func (p *reader) rule(n ast.Node) *rule {
 				r.listBy = append(r.listBy, p.text(item))
 			}
 		},
+		"name_by": func(n ast.Node) {
+			for _, item := range p.list(n) {
+				r.nameBy = append(r.nameBy, p.text(item))
+			}
+		},
 		"series_by":      func(n ast.Node) { r.seriesBy = p.seriesBy(n) },
 		"time":           func(n ast.Node) { r.time = p.paths(n) },
 		"time_zone":      func(n ast.Node) { r.zone = p.zone(n) },

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 type position struct {
 	device, name string
 	field, value string
+	remedy       string
 }
 
 // positionsMax bounds the elements that are checked in one payload.
@@ -27,7 +29,7 @@ const positionsMax = 64
 func (p *position) key() uint64 { return xxh3.HashStringSeed(p.name, xxh3.HashString(p.device)) }
 
 func (p *position) describeChange() string {
-	return fmt.Sprintf("%.60s is named by its position, but its %.40s has changed to %.40s: add list_by: [%.40s] to the rule", p.name, p.field, p.value, p.field)
+	return fmt.Sprintf("%.60s is named by its position, but its %.40s has changed to %.40s: add %s: [%.40s] to the rule", p.name, p.field, p.value, p.remedy, p.field)
 }
 
 // identifierOf returns the field that names the source of an element. The ID of a record, which differs every time, is none.
@@ -63,24 +65,53 @@ func (c *context) element(list, place string, keys []string, v gjson.Result, dep
 		if id.Str == "" && id.Type != gjson.Number {
 			continue
 		}
-		name := c.rule.qualified(join(list, spelling(id)), v)
-		v.ForEach(func(k, value gjson.Result) bool {
-			if k.Str != key {
-				err = c.flatten(join(name, k.Str), append(keys, k.Str), value, depth+1)
-			}
-			return err == nil
-		})
-		return err
+		return c.identified(join(list, spelling(id)), key, keys, v, depth)
 	}
+	return c.positioned(join(list, place), "list_by", place == "0", keys, v, depth)
+}
+
+// member adds a value of an object. Numbered keys, such as DS18B20-1, are positions too.
+func (c *context) member(parent, key string, keys []string, v gjson.Result, depth int) (err error) {
+	name := join(parent, key)
+	if !v.IsObject() || depth > nestingMax || c.rule.spoken(keys) {
+		return c.flatten(name, keys, v, depth)
+	}
+	for _, field := range c.rule.nameBy {
+		if id := member(v, field); id.Str != "" || id.Type == gjson.Number {
+			return c.identified(join(join(parent, numberedSuffix.ReplaceAllString(key, "")), spelling(id)), field, keys, v, depth)
+		}
+	}
+	if key == "" || key[len(key)-1]-'0' > 9 || !numberedSuffix.MatchString(key) {
+		return c.flatten(name, keys, v, depth)
+	}
+	return c.positioned(name, "name_by", false, keys, v, depth)
+}
+
+var numberedSuffix = regexp.MustCompile(`[-_ ][0-9]+$`)
+
+// identified adds the values of an object whose name has the value of one of its fields.
+func (c *context) identified(name, field string, keys []string, v gjson.Result, depth int) (err error) {
+	name = c.rule.qualified(name, v)
+	v.ForEach(func(k, value gjson.Result) bool {
+		if k.Str != field {
+			err = c.flatten(join(name, k.Str), append(keys, k.Str), value, depth+1)
+		}
+		return err == nil
+	})
+	return err
+}
+
+// positioned adds an object that is named by its position, and notes its identifier. remedy is the key of the rule that would use it.
+func (c *context) positioned(name, remedy string, explain bool, keys []string, v gjson.Result, depth int) error {
 	before := len(c.readings)
-	err = c.flatten(join(list, place), keys, v, depth)
+	err := c.flatten(name, keys, v, depth)
 	if len(c.readings) == before || len(c.positions) == positionsMax {
 		return err
 	}
 	id := identifierOf(v)
 	if id.key != "" && !slices.ContainsFunc(c.rule.seriesBy, func(q qualifier) bool { return q.key == id.key }) {
-		c.positions = append(c.positions, position{c.device, join(list, place), id.key, spelling(id.Result)})
-		if place == "0" {
+		c.positions = append(c.positions, position{c.device, name, id.key, spelling(id.Result), remedy})
+		if explain {
 			c.leftOut(strings.Join(append(slices.Clip(keys), id.key), "."), "not part of the name, so the position names the element: see list_by")
 		}
 	}

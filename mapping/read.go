@@ -38,7 +38,8 @@ type context struct {
 	scope
 	readings   []reading
 	absent     []reading // without values
-	texts      int       // among readings
+	pending    []telemetry.Extent
+	texts      int // among readings
 	attributes []telemetry.Attribute
 	odd        string // why the first value that the rule names gives no reading
 	odds       int    // messages that have such a value beside readings
@@ -50,9 +51,10 @@ type context struct {
 		time   int64
 		names  map[string]bool
 	}
-	unread []telemetry.Unread // objects that are no messages
-	bytes  int                // of them
-	keys   []string           // lead to the object of each, from the payload on
+	extents []telemetry.MappedExtent
+	unread  []telemetry.Unread // objects that are no messages
+	bytes   int                // of them
+	keys    []string           // lead to the object of each, from the payload on
 
 	whole map[*path]gjson.Result // values of paths that begin at the whole payload: it may have many objects
 
@@ -74,7 +76,7 @@ type scope struct {
 // reading is a value as JSON, a text, or a value as the rule has changed it.
 type reading struct {
 	scope
-	text string // if v has KindText
+	text string // if v has KindText or was converted from it
 	name string
 	json string
 	v    telemetry.Value
@@ -86,6 +88,7 @@ func (r *rule) document(msg *Message) (gjson.Result, error) {
 	if err != nil {
 		return gjson.Result{}, err
 	}
+	payload = telemetry.TrimTerminator(payload)
 	switch r.kind {
 	case kindText:
 		return gjson.Result{Type: gjson.String, Str: string(payload)}, nil
@@ -93,6 +96,9 @@ func (r *rule) document(msg *Message) (gjson.Result, error) {
 		text := string(bytes.TrimSpace(payload))
 		switch v, _ := telemetry.TextValue("", text); v.Kind {
 		case telemetry.KindText:
+			if number, ok := telemetry.NumberIn(text); ok {
+				return gjson.Result{Type: gjson.String, Str: string(number.AppendJSON(nil))}, nil
+			}
 			if coordinate, _ := telemetry.TextValue("latitude", text); isReading(coordinate) {
 				return gjson.Result{Type: gjson.String, Str: text}, nil
 			}
@@ -124,6 +130,7 @@ func (c *context) read() error {
 	if c.full() && c.foundTexts { // the numbers alone may fit
 		c.out.Reset()
 		c.sourced, c.positions = c.sourced[:0], nil
+		c.extents = nil
 		c.numbersOnly, c.foundTexts, c.begun, c.unread, c.bytes, c.odds = true, false, false, c.unread[:0], 0, 1
 		c.loss = "the texts of the payload are not stored, because it is too large: split it"
 		return c.read()
@@ -196,6 +203,7 @@ func (c *context) message(v gjson.Result, list *survey) {
 	c.object, c.device, c.readings, c.attributes, c.odd = v, "", c.readings[:0], c.attributes[:0], ""
 	c.scope, c.texts = scope{time: telemetry.NoTime}, 0
 	c.absent = c.absent[:0]
+	c.pending = c.pending[:0]
 	if c.skips() {
 		return
 	}
@@ -215,9 +223,10 @@ func (c *context) message(v gjson.Result, list *survey) {
 		c.matched = c.matched || len(c.readings)+len(c.absent) > 0
 		c.addMetadata()
 	}
-	if err == nil && len(c.readings)+len(c.attributes)+len(c.absent) > 0 {
+	if err == nil && len(c.readings)+len(c.attributes)+len(c.absent)+len(c.pending) > 0 {
 		c.write()
 		c.writeAbsent()
+		c.writeExtents()
 		c.keepSources()
 	}
 	if err = cmp.Or(err, c.undecoded()); err != nil {
@@ -297,6 +306,9 @@ func (c *context) body(list *survey) error {
 	for i := range r.all {
 		v := r.all[i].in(c)
 		if v.Type == gjson.Null {
+			if v.Exists() {
+				c.noteAbsent(prefix)
+			}
 			continue
 		}
 		if prefix == "" && !v.IsObject() && !v.IsArray() {
@@ -361,7 +373,7 @@ func (r *reading) write(out *telemetry.Builder) {
 	switch {
 	case r.json != "":
 		out.Raw(r.name, []byte(r.json))
-	case r.v.Kind == telemetry.KindText:
+	case r.v.Kind == telemetry.KindText, r.text != "": // the series may have texts
 		out.Text(r.name, r.text)
 	default:
 		out.Reading(r.name, r.v)

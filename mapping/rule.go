@@ -33,6 +33,7 @@ type rule struct {
 	skip          []skipCondition
 	seriesBy      []qualifier
 	listBy        []string // the fields that name list elements
+	nameBy        []string // the fields that replace the number in the key of an object
 
 	quality []path
 	codes   qualityCodes // nil: not specified

@@ -26,7 +26,7 @@ func (c *context) flatten(name string, keys []string, v gjson.Result, depth int)
 	case v.IsObject():
 		name = c.rule.qualified(name, v)
 		v.ForEach(func(k, value gjson.Result) bool {
-			err = c.flatten(join(name, k.Str), append(keys, k.Str), value, depth+1)
+			err = c.member(name, k.Str, append(keys, k.Str), value, depth+1)
 			return err == nil
 		})
 		return err
@@ -91,7 +91,11 @@ func (c *context) written(name, text string) string {
 		c.state(name, text)
 		return ""
 	}
-	c.add(reading{name: name, v: v})
+	r := reading{name: name, v: v}
+	if c.rule.kind != kindNumber {
+		r.text = text
+	}
+	c.add(r)
 	if unit != "" {
 		c.attributes = append(c.attributes, unitOf(name, unit))
 	}
@@ -166,6 +170,8 @@ func (c *context) value(want *value) {
 	found := want.in(c)
 	if missing == "" && found.Type == gjson.Null && slices.ContainsFunc(want.from, func(p path) bool { return p.in(c).Exists() }) {
 		c.noteAbsent(name)
+	} else if missing == "" && found.Type == gjson.Null && slices.ContainsFunc(want.from, func(p path) bool { return p.hasEnded(c) }) {
+		c.noteExtent(name, telemetry.HintEnd, 0)
 	}
 	if missing != "" || found.Type == gjson.Null {
 		return
@@ -212,7 +218,7 @@ func (c *context) named(name string, want *value, found gjson.Result) string {
 		return c.written(name, found.Str)
 	}
 	if v.Kind == telemetry.KindText { // a scale or unit asks for a number, even under a name such as fan_mode
-		v, _ = telemetry.TextValue("", spelling(found))
+		v, _ = telemetry.NumberIn(strings.TrimSpace(spelling(found)))
 	}
 	if !isReading(v) {
 		return shown(spelling(found)) + " is not a number"

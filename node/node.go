@@ -60,6 +60,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/retention"
 	"github.com/sluice-iot/sluice/internal/control/tiering"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/tickets"
@@ -615,6 +616,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		RoundPeriod: n.cfg.WAL.roundPeriod(), RoundClock: n.roundClock,
 
 		RetentionMin: n.retentionMin.Get, FromMetadata: n.sensors.FromMetadata,
+		TimeRetention: n.timeRetention,
+		TakesHints:    func() bool { return n.meta.State().Feature >= feature.Version14 },
 	}, n.router)
 	if err != nil {
 		return stop, err

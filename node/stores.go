@@ -201,3 +201,11 @@ func (s *stores) alarm() string {
 	}
 	return ""
 }
+
+// timeRetention implements ingest.Config.TimeRetention. The embedded store expires readings by their time of receipt.
+func (n *node) timeRetention() time.Duration {
+	if n.stores.database == nil {
+		return 0
+	}
+	return n.stores.database.Retention()
+}

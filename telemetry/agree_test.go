@@ -111,6 +111,11 @@ func equalMessages(a, b []Message) bool {
 		if !slices.Equal(x.Marked, y.Marked) || !slices.Equal(x.Absent, y.Absent) {
 			return false
 		}
+		if !slices.Equal(x.Spellings, y.Spellings) || !slices.Equal(x.Extents, y.Extents) {
+			return false
+		}
+		x.Spellings, y.Spellings = nil, nil
+		x.Extents, y.Extents = nil, nil
 		x.Marked, y.Marked = nil, nil
 		x.Absent, y.Absent = nil, nil
 		x.Payload, y.Payload, x.Readings, y.Readings, x.Attributes, y.Attributes = nil, nil, nil, nil, nil, nil

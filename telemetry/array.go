@@ -33,6 +33,9 @@ func expandArrays(leaves []leaf, m *Message) []leaf {
 		if remaining := len(leaves) - i - 1; len(out)+len(elements)+remaining > SensorsMax {
 			reason = badMany
 		}
+		if reason == "" {
+			m.Extents = append(m.Extents, Extent{l.key, HintList, len(elements)})
+		}
 		switch {
 		case reason != "":
 			leaveOut(m, "sensor "+bad(quoteName(l.key))+": "+reason)

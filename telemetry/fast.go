@@ -393,6 +393,7 @@ func (f *fastPath) wording(p []byte, i int, key *expectedKey, m *Message) (int, 
 		m.addState(key.name, key.role, m.Attributes[len(m.Attributes)-1].Value, &f.texts)
 	default:
 		m.Readings = append(m.Readings, Reading{key.name, v})
+		m.addSpelling(key.name, v, b, &f.texts)
 		if unit != "" && len(key.name)+len(unitSuffix) <= NameBytesMax {
 			f.name = append(append(f.name[:0], key.name...), unitSuffix...)
 			m.Attributes = append(m.Attributes, Attribute{f.texts.string(f.name), unit})

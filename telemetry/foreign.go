@@ -78,10 +78,10 @@ func offsetAt(t int64, zone *time.Location) int64 {
 // IsTimeName reports whether a key is one of those under which the time of a message is looked for.
 func IsTimeName(key string) bool { return timeRank([]byte(key)) > 0 }
 
-// CheckJSON returns a payload with null for the bare words NaN and Infinity, which are no JSON but are
+// CheckJSON returns a payload with null for bare words such as NaN and inf, which are no JSON but are
 // written by Python and others, or says what is wrong with its syntax.
 func CheckJSON(payload []byte) ([]byte, error) {
-	text := replaceNaN(payload)
+	text := replaceNaN(TrimTerminator(payload))
 	if json.Valid(text) { // half the work of the next step, which is for its error
 		return text, nil
 	}

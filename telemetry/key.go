@@ -37,8 +37,17 @@ const AbsentSuffix = statusSeparator + string(StatusBad) + textSeparator + absen
 
 const absentText = "null"
 
-// IsAbsent reports whether the key has AbsentSuffix.
-func (k Key) IsAbsent() bool { return k.Status == StatusBad && k.Text == absentText }
+// EndedSuffix makes the key that records that a sensor has ceased to exist, with its list element or the object around it.
+// Only shards create it, from feature level 23.
+const EndedSuffix = statusSeparator + string(StatusBad) + textSeparator + endedText
+
+const endedText = "(ended)"
+
+// IsAbsent reports whether the key has AbsentSuffix or EndedSuffix.
+func (k Key) IsAbsent() bool { return k.Status == StatusBad && k.Text == absentText || k.IsEnded() }
+
+// IsEnded reports whether the key has EndedSuffix.
+func (k Key) IsEnded() bool { return k.Status == StatusBad && k.Text == endedText }
 
 // KeyBytesMax is the length of the longest key.
 const KeyBytesMax = NameBytesMax + len(statusSeparator+StatusUncertain+textSeparator) + StateBytesMax

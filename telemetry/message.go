@@ -91,6 +91,12 @@ type Message struct {
 	// Absent names the sensors whose value was null or "unavailable". The log has them among Readings, see AbsentSuffix.
 	Absent []string
 
+	// Extents are the lists of the message, and the values that it ends. The log has them among Readings, see AddHints.
+	Extents []Extent
+
+	// Spellings belong to the readings that were strings, in their order. The log has them among Readings, see AddHints.
+	Spellings []Spelling
+
 	// Note says what was not acceptable in a message that counts all the same, the first such thing.
 	// It is for the publisher; the log does not hold it.
 	Note string

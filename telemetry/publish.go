@@ -43,6 +43,9 @@ type Publish struct {
 	// Order is shared by the publishes of one request. nil means that the publish stands alone.
 	Order *Order
 
+	// Stream is shared by the publishes of one MQTT connection, or nil.
+	Stream *Stream
+
 	// Sender is nil unless the publisher may send further messages before this one is acknowledged.
 	Sender Sender
 
@@ -77,6 +80,9 @@ type Publish struct {
 
 	// Unread are the parts of Source that gave no message. They go to quarantine one by one.
 	Unread []Unread
+
+	// Extents are those of Source, which Payload cannot express.
+	Extents []MappedExtent
 
 	// Loss describes the first value of Source that Payload lacks although it should have it. See Message.Loss.
 	Loss string
@@ -123,6 +129,11 @@ func (p *Publish) Messages(s *Scanner, dst []Message) ([]Message, error) {
 			return dst, &DeniedError{Device: m.Device}
 		}
 		m.dropFleet()
+	}
+	for _, x := range p.Extents {
+		if i := from + x.Message; i < len(dst) && dst[i].Reason == "" {
+			dst[i].Extents = append(dst[i].Extents, x.Extent)
+		}
 	}
 	if p.Loss != "" {
 		p.attachLoss(dst[from:])

@@ -69,6 +69,9 @@ func (s *Scanner) Parse(device string, payload []byte, received int64, dst []Mes
 	if device != "" && !ValidDeviceID(device) {
 		return dst, ErrDeviceID
 	}
+	if text := TrimTerminator(payload); len(text) > 0 {
+		payload = text
+	}
 	from := len(dst)
 	out, ok := s.fast.payload(device, payload, received, dst, &s.slow)
 	if ok {
@@ -98,7 +101,8 @@ func next(dst []Message, device string, received int64) []Message {
 		dst = dst[:n+1]
 	}
 	m := &dst[n]
-	*m = Message{Device: device, Received: received, Readings: m.Readings[:0], Attributes: m.Attributes[:0], Marked: m.Marked[:0], Absent: m.Absent[:0]}
+	*m = Message{Device: device, Received: received, Readings: m.Readings[:0], Attributes: m.Attributes[:0], Marked: m.Marked[:0], Absent: m.Absent[:0],
+		Spellings: m.Spellings[:0]}
 	return dst
 }
 

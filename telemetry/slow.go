@@ -316,6 +316,7 @@ func (s *slowPath) wording(name, text string, m *Message) bad {
 		m.addAbsent(name)
 	case means == meansReading:
 		m.Readings = append(m.Readings, Reading{name, v})
+		m.addSpelling(name, v, []byte(text), nil)
 		if unit != "" && len(name)+len(unitSuffix) <= NameBytesMax {
 			m.Attributes = append(m.Attributes, Attribute{name + unitSuffix, unit})
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 )
 
 // split checks the syntax of a payload and cuts it into its elements.
@@ -76,36 +77,38 @@ func stringEnd(p []byte, i int) int {
 	return len(p)
 }
 
-// replaceNaN writes null for the tokens NaN, Infinity and -Infinity that
-// Python's json and others emit for numbers that JSON cannot express. Between
-// strings valid JSON holds no capital letter, so nothing else can be meant, and
-// what was no JSON before is none after.
+// notNumbers are the tokens that Python, C and Arduino write for numbers that JSON cannot express, the longer ones first.
+var notNumbers = []string{"NaN", "nan", "NAN", "Infinity", "infinity", "inf", "INF", "Inf", "ovf"}
+
+// replaceNaN writes null for each of notNumbers, with its sign. Between strings, valid JSON has none of them.
 func replaceNaN(p []byte) []byte {
-	if !bytes.Contains(p, []byte("NaN")) && !bytes.Contains(p, []byte("Infinity")) {
-		return p
-	}
-	out := make([]byte, 0, len(p)+16)
+	var out []byte
+	copied := 0
 	for i := 0; i < len(p); i++ {
-		rest := p[i:]
-		switch {
-		case p[i] == '"':
-			end := min(stringEnd(p, i)+1, len(p))
-			out = append(out, p[i:end]...)
-			i = end - 1
-		case bytes.HasPrefix(rest, []byte("NaN")):
-			out = append(out, "null"...)
-			i += len("NaN") - 1
-		case bytes.HasPrefix(rest, []byte("Infinity")):
-			out = append(out, "null"...)
-			i += len("Infinity") - 1
-		case bytes.HasPrefix(rest, []byte("-Infinity")):
-			out = append(out, "null"...)
-			i += len("-Infinity") - 1
-		default:
-			out = append(out, p[i])
+		switch p[i] {
+		case '"':
+			i = stringEnd(p, i)
+		case 'N', 'n', 'I', 'i', 'o':
+			k := slices.IndexFunc(notNumbers, func(token string) bool { return bytes.HasPrefix(p[i:], bytesOf(token)) })
+			if k >= 0 {
+				out = append(append(out, bytes.TrimSuffix(p[copied:i], []byte("-"))...), "null"...)
+				copied = i + len(notNumbers[k])
+				i = copied - 1
+			}
 		}
 	}
-	return out
+	if out == nil {
+		return p
+	}
+	return append(out, p[copied:]...)
+}
+
+// TrimTerminator removes the zero bytes with which a C program ends a string.
+func TrimTerminator(payload []byte) []byte {
+	for len(payload) > 0 && payload[len(payload)-1] == 0 {
+		payload = payload[:len(payload)-1]
+	}
+	return payload
 }
 
 // member is a key of an object with its value as written.

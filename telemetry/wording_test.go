@@ -42,6 +42,7 @@ func TestUnitsBecomeAttributes(t *testing.T) {
 	want := Message{Device: "sensor-001", Time: testReceived, Received: testReceived, NoTime: true,
 		Readings:   []Reading{{"t", Value{Kind: KindDecimal, Mantissa: 215, Scale: 1}}, {"u", Value{Kind: KindInt64, Mantissa: 3}}, {"door", Value{Kind: KindBool, Mantissa: 1}}},
 		Attributes: []Attribute{{"build", "7"}, {"firmware", "1.2"}, {"t.unit", "°C"}, {"u.unit", "volt"}}}
+	want.Spellings = []Spelling{{"t", canonicalMark + " °C"}, {"u", canonicalMark + " V"}, {"door", "ON"}}
 	if !equalMessages([]Message{m}, []Message{want}) {
 		t.Errorf("got  %+v\nwant %+v", m, want)
 	}

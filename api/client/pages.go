@@ -65,7 +65,8 @@ type ReadingsQuery struct {
 	Offset time.Duration
 	// MaxHold limits how long a reading stays in force. 0 holds it until the next one.
 	MaxHold time.Duration
-	// AttributesAt is "reading" to group by the attributes at the time of each reading. The default is "now".
+	// AttributesAt is "now" to group by the current attributes. The default uses those at the time of each reading, and so does
+	// "reading", which puts the times without a history into a group of their own.
 	AttributesAt string
 	// Partial lets By, Top and Bottom omit the devices and periods that cannot be computed, with warnings.
 	Partial bool

@@ -126,7 +126,7 @@ func TestListsAsPeopleSaveThem(t *testing.T) {
 		return s
 	}
 	for name, text := range map[string]string{
-		"BOM": "\ufeff" + things, "PowerShell": wide(unicode.LittleEndian, unicode.UseBOM), "without its mark": wide(unicode.LittleEndian, unicode.IgnoreBOM),
+		"BOM": "\ufeff" + things, "PowerShell": wide(unicode.LittleEndian, unicode.UseBOM),
 		"one behind another": `{"things":[{"thingName":"lamp:1","attributes":{"site":"Bonn"}}],"nextToken":"x"}{"things":[{"thingName":"lamp:2"}]}`,
 		"gathered":           `[{"things":[{"thingName":"lamp:1","attributes":{"site":"Bonn"}}],"NextToken":"x"},{"things":[{"thingName":"lamp:2"}]}]`,
 		"the inside":         `[{"thingName":"lamp:1","attributes":{"site":"Bonn"}},{"thingName":"lamp:2"}]`,

@@ -13,8 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
 
 // beside are the ends of files that lie beside the lists, as a rule.
@@ -58,8 +57,10 @@ func Read(path string) (*Inventory, error) {
 
 // file reads the lists in one file; they may stand one behind another.
 func (inv *Inventory) file(name string, b []byte) error {
-	text, err := decode(b)
-	if err != nil {
+	text, err := io.ReadAll(bom.NewReader(bytes.NewReader(b), nil))
+	if invalid, ok := errors.AsType[*bom.InvalidError](err); ok {
+		return fmt.Errorf("line %d is not UTF-8: save the file as UTF-8", invalid.Line)
+	} else if err != nil {
 		return err
 	}
 	if err := otherForm(text); err != nil {
@@ -80,16 +81,6 @@ func (inv *Inventory) file(name string, b []byte) error {
 			return err
 		}
 	}
-}
-
-// decode makes UTF-8 of what PowerShell and editors write.
-func decode(b []byte) ([]byte, error) {
-	from := unicode.BOMOverride(unicode.UTF8.NewDecoder())
-	if len(b) > 3 && b[0] != 0 && b[1] == 0 && b[3] == 0 { // UTF-16 without its mark
-		from = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
-	}
-	out, _, err := transform.Bytes(from, b)
-	return out, err
 }
 
 var yamlKey = regexp.MustCompile(`(?m)^(- )?[A-Za-z]+:( |$)`)

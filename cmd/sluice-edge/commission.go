@@ -106,6 +106,7 @@ func registersCommand(flags *flag.FlagSet) action {
 	flags.StringVar(&device.Device, "device", "", "Device `ID` in the output")
 	flags.StringVar(&device.ByteOrder, "byte-order", "", "Byte `order` of the device, such as CDAB")
 	flags.StringVar(&options.Table, "table", "", "`Table` of the rows that name none: coil, discrete, input or holding")
+	flags.StringVar(&options.Encoding, "encoding", "", "`Name` of the file's encoding, such as windows-1252; default: that of a byte order mark, or UTF-8")
 	flags.StringVar(&options.Numbering, "numbering", "", "`Scheme` of the addresses: modicon (40001), 0 or 1 (the first address)")
 	flags.Var(&options.Columns, "column", "`HEADING=MEANING` of a column, such as Factor=divisor; repeatable. Meanings: "+strings.Join(modbus.ColumnMeanings(), ", "))
 	flags.Var(&options.Types, "type", "`NAME=TYPE` for a vendor's data type, with an optional multiplier, such as 2=int16*0.1; repeatable")

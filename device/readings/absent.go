@@ -13,6 +13,10 @@ type Declarations interface {
 	IsErrorCode(series *device.Series, x float64) bool
 	// IgnoresNull reports whether null only means that a message lacks the sensor.
 	IgnoresNull(dev uint32, sensor string) bool
+	// HasDataTypes reports whether DataType can return one.
+	HasDataTypes() bool
+	// DataType returns "" for a sensor that declares none.
+	DataType(dev uint32, sensor string) DataType
 }
 
 // isAbsent reports whether a sensor of the block records the absence of a value.

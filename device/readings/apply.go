@@ -37,7 +37,10 @@ type scratch struct {
 
 	keys       []key // of the block's sensors; empty if none is marked
 	amendments Amendments
-	loss       *Loss // of the current message
+	loss       *Loss           // of the current message
+	hinted     bool            // the block has hints
+	spellings  []block.Reading // the hints of that kind of the current message
+	typed      bool            // a declaration has a data type
 
 	observed bool     // the Observer follows this block
 	told     bool     // it has heard of a reading of this message
@@ -100,6 +103,7 @@ func (s *State) beginBlock(b *block.Block, p *Applied) {
 	s.attributes.Begin(b)
 	s.scratch.observed = s.Observer != nil && s.Observer.Observes()
 	s.scratch.declared = s.Declarations != nil && !s.Declarations.Empty()
+	s.scratch.typed = s.scratch.declared && s.Declarations.HasDataTypes()
 	p.Marks = make([]Mark, len(b.Readings))
 	s.scratch.changes, s.scratch.amendments = s.scratch.changes[:0], s.scratch.amendments[:0]
 	s.scratch.numbers = slices.Grow(s.scratch.numbers[:0], len(b.Readings))[:len(b.Readings)]
@@ -171,6 +175,10 @@ func refill[T any](s []T, n int, v T) []T {
 
 func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Block, p *Applied) telemetry.Outcome {
 	e := &b.Messages[pos]
+	s.scratch.spellings = nil
+	if s.scratch.hinted {
+		s.cutHints(at.Level, e, b, p)
+	}
 	if (e.Quarantined >= 0 || !s.devices.Budget.Allows(device.FleetGrowth)) && s.Refuses(b, e) {
 		return refuse(e, p)
 	}
@@ -204,6 +212,9 @@ func (s *State) applyMessage(at device.At, origin string, pos int, b *block.Bloc
 		if dev, known = s.devices.FindHashed(id, hash); !known {
 			if id == "" && !replaysWithoutPlaceholders(at.Level) { // the placeholder of a message that the leader refused
 				return refuse(e, p)
+			}
+			if s.scratch.hinted && s.onlyEnds(e, b) { // the clearing of a retained message must not create its device
+				return s.repeated(e, p)
 			}
 			if s.discards(id, e) {
 				return s.discard(at, id, e, p)
@@ -358,6 +369,11 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 	s.prefetchObserver(dev, 2)
 	base := s.qualityOf(&at, e)
 	future := base&telemetry.QualityFuture != 0
+	rows := uint32(0)
+	if (len(s.scratch.keys) > 0 || s.scratch.typed) && !replaysWithoutHints(at.Level) {
+		s.keepTypes(dev, e, b, p)
+		rows = s.endValuesBelow(dev, future, e, b, p)
+	}
 	if !future {
 		s.findSeries(dev, e, b, p)
 		s.anomalies.Edge.Observe(&at, dev, e, s.scratch.series)
@@ -369,11 +385,11 @@ func (s *State) applyReadings(at device.At, pos int, dev uint32, again bool, e *
 		flags = markAgain
 	}
 	var latest *Mark // of the series that came first in the message last
-	series, rows, late := device.None, uint32(0), s.scratch.late[:0]
+	series, late := device.None, s.scratch.late[:0]
 	marks, readings := p.Marks[e.Readings.From:e.Readings.To], b.ReadingsOf(e)
 	for i := range marks {
 		k := &marks[i]
-		if sensor := readings[i].Sensor; k.Stored() && s.isAbsent(sensor) && (future || !s.endValue(dev, s.scratch.keys[sensor].Sensor, e)) {
+		if sensor := readings[i].Sensor; k.Stored() && s.isAbsent(sensor) && !s.scratch.keys[sensor].IsEnded() && (future || !s.endValue(dev, s.scratch.keys[sensor].Sensor, e)) {
 			*k = Dropped
 		}
 		if !k.Stored() {
@@ -486,6 +502,7 @@ func (s *State) findSeries(dev uint32, e *block.Entry, b *block.Block, p *Applie
 	s.scratch.series = m
 	if s.devices.Sensors(dev) != before {
 		s.anomalies.SetSensors(dev)
+		s.checkNewSeries(dev, m)
 	}
 }
 

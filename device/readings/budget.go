@@ -49,7 +49,7 @@ func (s *State) discards(id string, e *block.Entry) bool {
 func (s *State) addsSeries(dev uint32, sensor string) bool {
 	if telemetry.IsMarked(sensor) {
 		key := telemetry.ParseKey(sensor)
-		return key.IsText && (!key.IsAbsent() || replaysWithoutAbsences(s.level)) && s.States.Grows(dev, key.Sensor)
+		return key.IsText && !key.IsHint() && (!key.IsAbsent() || replaysWithoutAbsences(s.level)) && s.States.Grows(dev, key.Sensor)
 	}
 	return s.devices.Sensors(dev) < device.SeriesMax && s.devices.FindSeries(dev, sensor) == device.None
 }

@@ -6,6 +6,8 @@ import (
 
 // This file has the conditions for the behaviour which only levels below feature.Minimum reach.
 
+func replaysWithoutHints(level uint32) bool { return level < feature.Version14 }
+
 func replaysWithoutAbsences(level uint32) bool { return level < feature.Version11 }
 
 func replaysWithoutLateAbsences(level uint32) bool { return level < feature.Version12 }

@@ -30,6 +30,7 @@ const (
 	markAgain    = 1 << 3 // see Again
 	markOther    = 1 << 4 // see Amendments
 	markReceived = 1 << 5 // likewise
+	markReplaced = 1 << 6 // likewise
 )
 
 // Dropped is the mark of a reading that is not stored.

@@ -1,9 +1,11 @@
 package readings
 
 import (
-	"github.com/cespare/xxhash/v2"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -21,6 +23,7 @@ const textHashBits = 48
 // classify hashes and parses the sensor dictionary of a block.
 func (m *scratch) classify(names []string) {
 	m.salts, m.keys = m.salts[:0], m.keys[:0]
+	m.hinted = false
 	for i, name := range names {
 		if telemetry.IsMarked(name) {
 			if len(m.keys) == 0 {
@@ -28,6 +31,7 @@ func (m *scratch) classify(names []string) {
 			}
 			k := telemetry.ParseKey(name)
 			m.keys[i] = key{k, k.Quality(), int64(xxhash.Sum64String(k.Text) >> (64 - textHashBits))}
+			m.hinted = m.hinted || k.IsHint()
 			name = name[:len(name)-len(k.Text)]
 		}
 		m.salts = append(m.salts, xxhash.Sum64String(name))
@@ -71,4 +75,39 @@ func (s *State) applyMarked(dev uint32, e *block.Entry, n uint32, b *block.Block
 		s.scratch.told = true
 		s.Observer.Text(k.Sensor)
 	}
+}
+
+// replace gives reading n of the current block another key and value, and adds further marked readings to its rows.
+func (s *State) replace(b *block.Block, n uint32, list ...telemetry.Reading) {
+	m := &s.scratch
+	if len(m.keys) == 0 {
+		m.keys = refill(m.keys, len(b.Sensors), key{})
+	}
+	var k key
+	if parsed := telemetry.ParseKey(list[0].Sensor); parsed.Quality() != 0 {
+		k = key{Key: parsed, quality: parsed.Quality()}
+	}
+	b.Readings[n] = block.Reading{Value: list[0].Value, Sensor: uint32(len(b.Sensors))}
+	b.Sensors = append(b.Sensors, list[0].Sensor)
+	m.keys = append(m.keys, k)
+	m.sensors = append(m.sensors, device.None)
+	m.numbers[n] = list[0].Value.Float64()
+	m.amendments.replace(n, list)
+}
+
+// markedValue is the value of a text or an absence.
+var markedValue = telemetry.Value{Kind: telemetry.KindInt64, Mantissa: 1}
+
+// cutHints takes the spellings from the end of a message, so that the window never sees them. A node may learn of the feature
+// level before the shard, which then ignores all hints.
+func (s *State) cutHints(level uint32, e *block.Entry, b *block.Block, p *Applied) {
+	end := e.Readings.To
+	for ; e.Readings.To > e.Readings.From; e.Readings.To-- {
+		k := &s.scratch.keys[b.Readings[e.Readings.To-1].Sensor]
+		if k.Status != telemetry.HintSpelling && (!k.IsHint() || !replaysWithoutHints(level)) {
+			break
+		}
+		p.Marks[e.Readings.To-1] = Dropped
+	}
+	s.scratch.spellings = b.Readings[e.Readings.To:end]
 }

@@ -15,6 +15,10 @@ type Observer interface {
 	Number(series *device.Series, x float64)
 	// Text is called after a sensor has received its latest text.
 	Text(sensor string)
+	// Reads reports whether the observer has a use for a sensor.
+	Reads(sensor string) bool
+	// Ended is called for a sensor that has ceased to exist, possibly again. If it returns true, Message is called.
+	Ended(dev uint32, e *block.Entry, sensor string) bool
 	// Message ends a message for which Number or Text was called.
 	Message(at device.At, dev uint32, e *block.Entry)
 	// Reset is called when the latest values of a device change without a message.

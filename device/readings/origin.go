@@ -38,9 +38,15 @@ type Result struct {
 type Loss struct {
 	Message uint32 // position in the block that the origin sent
 	Sensor  string // whose text was replaced; "" if attributes were ignored
+
+	// Misfit replaces Sensor, and describes a value of Device that lacks the type of its series.
+	Misfit, Device string
 }
 
 func (l Loss) String() string {
+	if l.Misfit != "" {
+		return l.Misfit
+	}
 	if l.Sensor == "" {
 		return reasonAttributes
 	}
@@ -198,6 +204,9 @@ func (res *Result) Response() []byte {
 	for _, l := range res.Losses {
 		b = wire.AppendString(wire.AppendUint(b, uint64(l.Message)), l.Sensor)
 	}
+	for _, l := range res.Losses {
+		b = wire.AppendString(wire.AppendString(b, l.Misfit), l.Device)
+	}
 	return b
 }
 
@@ -212,6 +221,10 @@ func DecodeResponse(b []byte) (Result, error) {
 		for range r.Count(2) {
 			res.Losses = append(res.Losses, Loss{Message: uint32(r.Uint()), Sensor: r.String()})
 		}
+	}
+	for i := 0; i < len(res.Losses) && r.Len() > 0; i++ {
+		res.Losses[i].Misfit = r.String()
+		res.Losses[i].Device = r.String()
 	}
 	return res, r.Err()
 }

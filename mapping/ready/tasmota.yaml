@@ -4,6 +4,7 @@
 rules:
   - topic: tele/{device}/SENSOR
     series_by: {Endpoint: 1} # the relays of a Zigbee switch
+    name_by: [Id] # Tasmota renumbers the probes when one fails
   - topic: tele/{device}/STATE
     leave_out: [Heap, Sleep, SleepMode, Wifi.Mode, Wifi.AP, Wifi.Channel, MqttCount]
   - topic: stat/{device}/RESULT # switches, when they change; also answers to commands, which are no readings

@@ -1,13 +1,12 @@
 # Zigbee2MQTT with the base topic zigbee2mqtt. The device is its friendly name; kitchen/lamp is
 # kitchen~2Flamp. For names with more slashes add a rule like the second one.
+# The time of receipt counts, because last_seen does not advance when the bridge switches a device.
 rules:
   - topic: zigbee2mqtt/{device}
-    time: last_seen
-    leave_out: [update, device]
+    leave_out: [update, device, last_seen]
   - topic: zigbee2mqtt/{room}/{name}
     device: "{room}/{name}"
-    time: last_seen
-    leave_out: [update, device]
+    leave_out: [update, device, last_seen]
   - topic: zigbee2mqtt/{device}/availability
     payload: text
     values:

@@ -42,3 +42,5 @@ func (m *Machine) convertEarlierState(next uint32) {
 
 // raiseForResize raises a shard to the lowest level that has resizes.
 func (s *state) raiseForResize() { s.raise(feature.Operations) }
+
+func replaysWithoutSpareSeries(level uint32) bool { return level < feature.Version14 }

@@ -95,10 +95,10 @@ func (m *Machine) decodePending(p *Block, b *block.Block, r *MarkReader, decode 
 			return nil, err
 		}
 	}
-	if err := amendments.Apply(b); err != nil {
+	if marks, err = amendments.Apply(b, marks[:n]); err != nil {
 		return nil, fmt.Errorf("read pending block %d: %w", p.index, err)
 	}
-	return marks[:n], nil
+	return marks, nil
 }
 
 // readChanges reports the changes of a block. They are in the order of its attributes, which

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // A shard does not know which readings the store still has. So it lists what is silent, the caller asks the store, and the
@@ -26,7 +27,7 @@ type SilentQuery struct {
 	Before int64  // microseconds
 	Age    int64  // by which a silent series is behind the newest one of its device
 	From   uint32 `json:",omitempty"` // SilentPage.Next
-	// OnlyFull selects only the series of devices that have device.SeriesMax of them.
+	// OnlyFull selects only the series of devices that are near device.SeriesMax.
 	OnlyFull bool `json:",omitempty"`
 	// AlertsBefore, unless it is 0, also asks for alerts that were closed before that time.
 	AlertsBefore int64 `json:",omitempty"`
@@ -126,7 +127,7 @@ func (s *state) isSilent(dev uint32, q *SilentQuery) bool {
 
 // silentSensors compares the series with each other as well, so that a device with a wrong clock keeps those that it sends.
 func (s *state) silentSensors(dev uint32, q *SilentQuery) (sensors []string) {
-	if s.devices.Sensors(dev) < 2 || q.OnlyFull && s.devices.Sensors(dev) < device.SeriesMax {
+	if s.devices.Sensors(dev) < 2 || q.OnlyFull && s.devices.Sensors(dev) < s.crowdedFrom() {
 		return nil
 	}
 	newest := int64(0)
@@ -195,4 +196,12 @@ func (s *state) forgetSeries(q *SilentQuery, series SilentSeries) int {
 		s.reclaim.namesChecked = false
 	}
 	return removed
+}
+
+// crowdedFrom leaves room for the new sensors of a device between two passes.
+func (s *state) crowdedFrom() uint32 {
+	if replaysWithoutSpareSeries(s.level) {
+		return device.SeriesMax
+	}
+	return device.SeriesMax - telemetry.SensorsMax
 }

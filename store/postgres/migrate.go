@@ -24,7 +24,7 @@ const (
 	// versionTable holds the number of the last migration.
 	versionTable = "sluice_schema_version"
 	// schemaVersion is that of the newest file in migrations.
-	schemaVersion = 36
+	schemaVersion = 37
 	// serverVersionMin is 14: the first with date_bin.
 	serverVersionMin = 140000
 	// newServerVersionMin is the oldest that pgx supports. Existing databases keep opening on an older one.

@@ -53,7 +53,9 @@ func FuzzRoundTrip(f *testing.F) {
 			return
 		}
 		for i := range messages {
-			messages[i].Absent = nil // the log has them among the readings
+			messages[i].Absent = nil // the log has these three among the readings
+			messages[i].Extents = nil
+			messages[i].Spellings = nil
 		}
 		var d Block
 		mustMatch(t, &d, encode(t, NewBuilder(), messages), messages)

@@ -68,6 +68,7 @@ type row struct {
 	*seriesName
 	value   filter.Latest
 	deleted bool // a newer reading was deleted, so the value must not open an alert
+	ended   bool // the sensor has ceased to exist
 	regular *row // the same without the value of an override; nil if there is none
 }
 

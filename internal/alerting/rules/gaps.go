@@ -286,6 +286,8 @@ func (s *State) inputProblem(d *perDevice, r *installed, i int) problem {
 		name, v = source.name, &source.value
 	}
 	switch {
+	case source != nil && source.ended:
+		return problem{}
 	case source != nil && source.deleted:
 		return problem{Deleted, name, "has not been reported since its latest reading was deleted"}
 	case v.IsText && !in.Text && in.Number:

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // cache has the results for a device that depend only on the rules, its attributes and its shadows. It is not replicated.
@@ -118,6 +120,7 @@ func (s *State) loadValues(dev uint32, d *perDevice) *perDevice {
 		if w := s.index.watchedName(text.Name); w != nil && text.Known {
 			if v := &e.row(w.seriesName).value; !v.HasNumber || text.Time >= v.Time {
 				v.IsText, v.Text, v.Time = true, text.Text, text.Time
+				s.followSwitch(v)
 			}
 		}
 	}
@@ -166,4 +169,14 @@ func (s *State) deviceInputs(dev uint32, r *Rule) []filter.Latest {
 // isStatic reports whether the input changes only with an attribute or a shadow.
 func (in *input) isStatic() bool {
 	return in.Kind == filter.InputAttribute || in.Kind == filter.InputShadow || in.Kind == filter.InputFilter && !in.Filter.UsesHealth()
+}
+
+// followSwitch keeps a rule working after a switch has become a series of texts, which then include "on" and "off".
+func (s *State) followSwitch(v *filter.Latest) {
+	if !v.HasNumber || s.below(feature.Version14) {
+		return
+	}
+	if value, ok := telemetry.NumberIn(v.Text); ok && value.Kind == telemetry.KindBool {
+		v.Number = value.Float64()
+	}
 }

@@ -279,6 +279,8 @@ func (p *noDataPoll) advance(dev uint32, d *perDevice, r *installed, in *inputAg
 		if !p.s.deps.Anomalies.Imported(dev) {
 			in.heard = now
 		}
+	case source != nil && source.ended:
+		in.heard = max(in.heard, min(now, p.s.lastSeen(dev)))
 	case r.schedule != nil && r.schedule.first(now, true) != now:
 		in.heard = now
 	case reportsChanges(p.s.deps.Sensors.Of(dev, in.name)) && p.fault(dev, d, r, in) == "":

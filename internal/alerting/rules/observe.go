@@ -124,7 +124,7 @@ func (s *State) markDevice(d *perDevice, x *effects) {
 		if d.isIdle() {
 			s.dirty.keep(d.cache.selected)
 		}
-		d.cache.settled = !slices.ContainsFunc(d.overrides, func(o override) bool { return o.deleted }) // see row.deleted
+		d.cache.settled = !slices.ContainsFunc(d.overrides, func(o override) bool { return o.deleted && !o.hasEnded() }) // see row.deleted
 	}
 	if d.cache.seen != s.index.generation {
 		s.markEdited(d)

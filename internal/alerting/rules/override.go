@@ -25,6 +25,10 @@ type override struct {
 }
 
 func (o *override) apply(r *row) {
+	if o.hasEnded() {
+		*r = row{seriesName: r.seriesName, deleted: true, ended: true}
+		return
+	}
 	if r.deleted = o.deleted; known(&o.value) {
 		if o.stamp != heldStamp {
 			r.regular = new(*r)

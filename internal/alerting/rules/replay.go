@@ -53,7 +53,7 @@ func (r *Rule) TargetsOf(ids []string) Targets {
 
 // request selects the readings of a replay, including the history that trends and changes need.
 func (r *Rule) request(targets Targets, from, to int64) scan.Request {
-	request := scan.Request{From: from, To: to, Include: telemetry.QualityText, Details: true, Rollups: true}
+	request := scan.Request{From: from, To: to, Include: telemetry.QualityMarked, Details: true, Rollups: true}
 	names := r.Sensors()
 	for _, t := range targets {
 		request.Devices, names = append(request.Devices, t.id), append(names, t.series...)
@@ -228,9 +228,12 @@ func newReplay(r *Rule, id string, values []filter.Latest) *replay {
 	return p
 }
 
-// storedValue converts a stored reading.
+// storedValue converts a stored reading. One that is not good has no value.
 func (names seriesNames) storedValue(name string, time int64, x float64) (*seriesName, filter.Latest) {
 	key := telemetry.ParseKey(name)
+	if key.Status != telemetry.StatusGood {
+		return names.parse(key.Sensor), filter.Latest{Time: time}
+	}
 	return names.parse(key.Sensor), filter.Latest{HasNumber: !key.IsText, Number: x, IsText: key.IsText, Text: key.Text, Time: time}
 }
 
@@ -239,13 +242,19 @@ func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64, 
 	series := make([]row, len(slice.Series))
 	for i := range series {
 		series[i].seriesName, series[i].value = names.storedValue(slice.Series[i].Name, 0, 0)
+		series[i].ended = telemetry.ParseKey(slice.Series[i].Name).IsEnded()
 	}
 	for _, at := range order {
 		x := &series[at.Series]
+		if !known(&x.value) && !x.ended {
+			continue
+		}
 		x.value.Time, x.value.Number = at.Time, slice.Series[at.Series].Values[at.Index]
 		if at.Time >= from {
 			p.add(x.seriesName, &x.value)
-			n++
+			if !x.ended {
+				n++
+			}
 		} else {
 			p.set(x.seriesName, &x.value)
 			p.follow()
@@ -254,9 +263,14 @@ func (p *replay) addSlice(slice *scan.Slice, order []scan.Position, from int64, 
 	return n
 }
 
-// set makes a reading the latest value of its series.
+// set makes a reading the latest value of its series. One without a value ends the series.
 func (p *replay) set(n *seriesName, v *filter.Latest) {
-	setValue(&p.row(n).value, v)
+	r := p.row(n)
+	r.ended = !known(v)
+	if r.ended {
+		r.value = filter.Latest{}
+	}
+	setValue(&r.value, v)
 	p.received = v.Time
 }
 

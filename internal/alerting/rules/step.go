@@ -58,7 +58,7 @@ func (r *Rule) elapsed(p *progress, now int64) bool {
 // step evaluates the rule after a message with the device time now.
 // A value holds until the next one replaces it, so a phase that was due before now ends whatever the new values are.
 func (r *Rule) step(p *progress, e *evaluator, holds bool, now int64, out transitions) {
-	ended := !holds && r.ended(&e.inputs) && !r.undecided(&p.cause, &e.inputs)
+	ended := !holds && (r.ended(&e.inputs) && !r.undecided(&p.cause, &e.inputs) || e.haveEnded())
 	start := max(now, e.newest()) // the sensors of a device may report out of order with each other
 	if r.schedule != nil {
 		now = start

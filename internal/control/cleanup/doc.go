@@ -6,8 +6,9 @@
 //
 // # Invariants
 //
-//   - Without the setting, only a device at its limit of series loses any: those that have been silent for 30 days.
-//   - Nothing is forgotten while a query could return one of its readings or rollups. A failed query keeps it.
+//   - Without the setting, only a device near its limit of series loses any: those that have been silent for 30 days or
+//     the retention, and have at most rollups.
+//   - Nothing else is forgotten while a query could return one of its readings or rollups. A failed query keeps it.
 //   - A shard checks each condition again when it applies a request, so two workers at once do no harm.
 //   - Passes take at most a hundredth of the time, or rest for an hour.
 package cleanup

@@ -1,6 +1,7 @@
 package cleanup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,7 +39,7 @@ func (w *Worker) forgetSilent(ctx context.Context, limits Limits) (machine.Forgo
 	now, age := w.deps.Now(), limits.SilentDevices
 	s := &sweep{Worker: w, limits: limits}
 	if age == 0 {
-		age = fullSeriesAge
+		age = min(fullSeriesAge, cmp.Or(w.deps.Retention(), fullSeriesAge))
 		s.query.OnlyFull = true
 	} else if retention := w.deps.Retention(); retention > 0 {
 		s.query.AlertsBefore = now.Add(-max(age, retention)).UnixMicro()
@@ -106,15 +107,16 @@ func (s *sweep) keepStored(ctx context.Context, silent *machine.Silent) (err err
 	return err
 }
 
-// hasReadings also finds texts, bad readings and hourly rollups.
+// hasReadings also finds texts, bad readings and hourly rollups. Those may be kept for ever, so they do not keep a crowded
+// device from getting room.
 func (s *sweep) hasReadings(ctx context.Context, id, sensor string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	points, err := s.deps.Shards.Readings(ctx, store.Query{
 		Device: id, Sensor: sensor, From: math.MinInt64, To: math.MaxInt64, Limit: 1, Include: telemetry.QualityMarked,
 	})
-	if err != nil || len(points) > 0 {
-		return true, err
+	if err != nil || len(points) > 0 || s.query.OnlyFull {
+		return len(points) > 0, err
 	}
 	buckets, err := s.deps.Shards.Buckets(ctx, store.Aggregate{
 		Device: id, Sensor: sensor, From: math.MinInt64, To: math.MaxInt64, StepMicros: time.Hour.Microseconds(), Limit: 1,

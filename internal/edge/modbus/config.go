@@ -64,6 +64,8 @@ type Sensor struct {
 	Bits string `yaml:"bits"`
 	// Length is the number of registers of a string.
 	Length int `yaml:"length"`
+	// Encoding is that of a string, such as windows-1252. The default is UTF-8.
+	Encoding string `yaml:"encoding"`
 	// ByteOrder lists the bytes as they are sent; A is the most significant. The default is ABCD.
 	ByteOrder string `yaml:"byte_order"`
 	// Scale and Offset convert a number to raw * Scale + Offset.

@@ -1,14 +1,20 @@
 package modbus
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"math"
 	"math/big"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
 
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
+	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -53,7 +59,7 @@ func (p *point) decode(data []byte) (fieldbus.Value, error) {
 		ordered[to] = data[i]
 	}
 	if p.kind == kindString {
-		return decodeString(ordered), nil
+		return p.decodeString(ordered)
 	}
 	var bits uint64
 	for _, b := range ordered {
@@ -97,16 +103,24 @@ func (p *point) format(bits uint64) string {
 	return telemetry.FloatJSON(math.Float64frombits(bits))
 }
 
-// decodeString reads UTF-8, or else Latin-1, and removes the padding.
-func decodeString(data []byte) fieldbus.Value {
-	v := fieldbus.Text(string(data))
-	if !utf8.ValidString(v.Data) {
-		runes := make([]rune, len(v.Data))
-		for i := range runes {
-			runes[i] = rune(v.Data[i])
-		}
-		v.Data = string(runes)
+// decodeString also removes the padding.
+func (p *point) decodeString(data []byte) (fieldbus.Value, error) {
+	data, _, _ = bytes.Cut(data, []byte{0})
+	text, err := io.ReadAll(bom.NewReader(bytes.NewReader(data), p.encoding))
+	if err != nil {
+		return fieldbus.Value{}, errors.New("the string is not UTF-8: set its encoding, such as windows-1252")
 	}
-	v.Data = strings.TrimSpace(v.Data)
-	return v
+	return fieldbus.Text(strings.TrimSpace(string(text))), nil
+}
+
+// encodingNamed returns nil for the empty name.
+func encodingNamed(name string) (encoding.Encoding, error) {
+	if name == "" {
+		return nil, nil
+	}
+	e, err := htmlindex.Get(name)
+	if err != nil {
+		return nil, fmt.Errorf("unknown encoding %q: use a name like windows-1252 or gbk", name)
+	}
+	return e, nil
 }

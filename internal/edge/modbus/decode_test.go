@@ -20,7 +20,7 @@ func TestDecode(t *testing.T) {
 		{"type: uint64, byte_order: CDABGHEF", "0000000000020001", "65538"},
 		{"type: uint32, byte_order: CDAB, bit: 31", "00008000", "true"},
 		{"type: bool", "ff00", "true"},
-		{"type: string, length: 2, byte_order: DCBA", "43b00020", "°C"},
+		{"type: string, length: 2, byte_order: DCBA, encoding: windows-1252", "43b00020", "°C"},
 		{"type: float32, scale: 2", "7fc00000", errNotFinite.Error()},
 		{"type: float64, scale: 1e300", "7fe0000000000000", errNotFinite.Error()},
 		{"type: int32, invalid: 0x80000000", "80000000", errInvalid.Error()},

@@ -17,6 +17,8 @@ import (
 
 // ListOptions supply the conventions that a register list leaves open.
 type ListOptions struct {
+	// Encoding is that of a file without a byte order mark; "" is UTF-8.
+	Encoding  string
 	Table     string       // of rows that name none
 	Numbering string       // modicon, 0, 1, or "" to infer it
 	Columns   Declarations // by heading: one of ColumnMeanings
@@ -100,7 +102,7 @@ func ReadList(file io.Reader, device Device, o ListOptions, warn func(string)) (
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	list, err := readSheet(file, o.Columns, warn)
+	list, err := readSheet(file, o.Encoding, o.Columns, warn)
 	if err != nil {
 		return nil, err
 	}

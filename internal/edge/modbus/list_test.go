@@ -25,8 +25,14 @@ func TestListAsSpreadsheetsSaveIt(t *testing.T) {
 	ansi, _ := charmap.Windows1252.NewEncoder().String(german)
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(clean, ",", "\t"))
 	want := []Sensor{{Name: "Vorlauf_Süd", Register: "40001", Type: "int16", Scale: "0.1", Unit: "°C"}, {Name: "Power", Register: "30005", Type: "float32"}}
+	if got, messages := readList(ansi, ListOptions{Encoding: "windows-1252"}); !reflect.DeepEqual(got, want) {
+		t.Errorf("with its encoding, the list gives %+v: %s", got, messages)
+	}
+	if _, messages := readList(ansi, ListOptions{}); !strings.Contains(messages, "line 2 is not UTF-8") {
+		t.Errorf("without its encoding: %s", messages)
+	}
 	for _, text := range []string{
-		clean, "\ufeff" + clean, ansi, wide, "sep=;\r\n" + german, "Meter X,,,,\n,,,,\n" + clean + ",,,,\n",
+		clean, "\ufeff" + clean, wide, "sep=;\r\n" + german, "Meter X,,,,\n,,,,\n" + clean + ",,,,\n",
 		strings.ReplaceAll(clean, "40001", "40001.0"), strings.ReplaceAll(clean, "\n", "\r"), strings.ReplaceAll(clean, ",", " , "), strings.NewReplacer("40001", `"40,001"`, "30005", "30005-30006").Replace(clean),
 	} {
 		if got, messages := readList(text, ListOptions{}); !reflect.DeepEqual(got, want) || strings.Contains(messages, "skipped") {

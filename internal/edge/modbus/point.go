@@ -1,6 +1,8 @@
 package modbus
 
 import (
+	"golang.org/x/text/encoding"
+
 	"cmp"
 	"fmt"
 	"math/big"
@@ -54,14 +56,15 @@ type point struct {
 	table               table
 	address             int
 	dataType
-	order         []uint8          // position in the big-endian value of each received byte
-	mask          uint64           // of a boolean or a bit range
-	scale, offset *big.Rat         // both nil without a conversion
-	quotient      bool             // the scale was written as one
-	invalid       *uint64          // bit pattern
-	factor        *point           // has the power of ten
-	reach         int              // address of the last point that should share its request
-	limits        *fieldbus.Limits // nil: read-only
+	encoding      encoding.Encoding // of a string; nil is UTF-8
+	order         []uint8           // position in the big-endian value of each received byte
+	mask          uint64            // of a boolean or a bit range
+	scale, offset *big.Rat          // both nil without a conversion
+	quotient      bool              // the scale was written as one
+	invalid       *uint64           // bit pattern
+	factor        *point            // has the power of ten
+	reach         int               // address of the last point that should share its request
+	limits        *fieldbus.Limits  // nil: read-only
 
 	stored       outcome   // of the last poll that reached the queue
 	rejected     bool      // the last response was an exception, or its own request timed out
@@ -101,6 +104,10 @@ func (s Sensor) compile(errs *edge.FieldErrors, path string) *point {
 	p.setConversion(errs, path, s)
 	if s.Bits != "" {
 		p.setBits(errs, path, s.Bits)
+	}
+	var err error
+	if p.encoding, err = encodingNamed(s.Encoding); err != nil {
+		errs.Addf(path+".encoding", "%v", err)
 	}
 	s.Write.Validate(errs, path+".write")
 	if s.Write != nil && (p.table == inputRegisters || p.table == discreteInputs || p.kind == kindString || s.Bit != "" || s.Bits != "") {

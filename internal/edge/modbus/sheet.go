@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 )
@@ -58,8 +57,12 @@ func keyword(text string) string {
 	}, text)
 }
 
-// readSheet finds the encoding, the delimiter and the header of a CSV file.
-func readSheet(file io.Reader, declared Declarations, warn func(string)) (*sheet, error) {
+// readSheet finds the delimiter and the header of a CSV file.
+func readSheet(file io.Reader, encoding string, declared Declarations, warn func(string)) (*sheet, error) {
+	from, err := encodingNamed(encoding)
+	if err != nil {
+		return nil, err
+	}
 	text, err := io.ReadAll(io.LimitReader(file, sheetBytesMax+1))
 	switch {
 	case err != nil:
@@ -69,8 +72,8 @@ func readSheet(file io.Reader, declared Declarations, warn func(string)) (*sheet
 	case bytes.HasPrefix(text, []byte("PK\x03")), bytes.HasPrefix(text, []byte("\xd0\xcf\x11")):
 		return nil, errors.New("this is a workbook: save its sheet as CSV")
 	}
-	if text = bom.UTF8(text); !utf8.Valid(text) {
-		text = fromWindows1252(text)
+	if text, err = io.ReadAll(bom.NewReader(bytes.NewReader(text), from)); err != nil {
+		return nil, err
 	}
 	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text))
 	for _, delimiter := range ",;\t|" {

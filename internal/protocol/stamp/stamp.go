@@ -23,7 +23,9 @@ type Stamper struct {
 // Stamp completes the messages of a publish.
 func (s *Stamper) Stamp(pub *telemetry.Publish, msgs []telemetry.Message) {
 	s.mark(pub, msgs)
-	s.identify(pub, msgs)
+	// A resend may find the stream in another state, so only its key can recognize a message that was moved.
+	keyed := pub.Stream != nil && (pub.Stream.Keep(msgs) || pub.Dup && len(msgs) == 1)
+	s.identify(pub, msgs, keyed)
 	if s.Agent {
 		dropFullNames(msgs)
 		return
@@ -43,14 +45,14 @@ func dropFullNames(msgs []telemetry.Message) {
 }
 
 // identify gives messages without a time of their own, and quarantined ones, the
-// key by which a redelivery is recognised, and quarantined ones their topic.
-func (s *Stamper) identify(pub *telemetry.Publish, msgs []telemetry.Message) {
+// key by which a redelivery is recognised, and quarantined ones their topic. With keyed, all messages get a key.
+func (s *Stamper) identify(pub *telemetry.Publish, msgs []telemetry.Message, keyed bool) {
 	for i := range msgs {
 		m := &msgs[i]
 		if m.Reason != "" {
 			m.Topic = pub.Topic
 		}
-		own := !m.NoTime && m.Reason == "" && pub.Source == nil // times made of the receive time, as in SenML, differ in a repeat
+		own := !keyed && !m.NoTime && m.Reason == "" && pub.Source == nil // times made of the receive time, as in SenML, differ in a repeat
 		if m.NoTime && !m.ClockUnset && pub.Time != 0 {
 			m.Time, m.NoTime = pub.Time+int64(i), false
 		} else if m.NoTime && !m.ClockUnset {

@@ -26,6 +26,7 @@ type edges struct {
 type edge struct {
 	device  int
 	held    []scan.Reading // the last readings of any kind before the range
+	rhythm  rhythm         // of the readings before those
 	number  []scan.Reading // the last good number before the range
 	counted []scan.Reading // the last good numbers before the scan
 	ahead   []scan.Reading // the first good numbers after the range
@@ -36,7 +37,7 @@ type edge struct {
 const (
 	// edgesMax series have their edges in memory at once.
 	edgesMax  = 32 << 10
-	edgeBytes = 600
+	edgeBytes = 600 + 48*rhythmGaps
 )
 
 var errTooManySeries = errors.New("the batch has too many series")
@@ -145,9 +146,14 @@ func (b *batch) lookUp(ctx context.Context, l scan.Lookup, keep func(*edge, []sc
 func (b *batch) lookBack(ctx context.Context) (err error) {
 	needsNumber := b.Fill.Mode != fillNone
 	if b.holds {
-		l := scan.Lookup{From: math.MinInt64, To: b.From, Count: 2, Include: telemetry.QualityMarked}
+		l := scan.Lookup{From: math.MinInt64, To: b.From, Count: rhythmGaps + 1, Include: telemetry.QualityMarked}
 		err = b.lookUp(ctx, l, func(x *edge, found []scan.Reading) {
-			x.held = found
+			for ; len(found) > 2; found = found[1:] {
+				if !isGoodText(found[0]) || b.states {
+					x.rhythm.add(found[0].Time, markedKey(found[0].Name), found[0].Value)
+				}
+			}
+			x.held = slices.Clone(found)
 			needsNumber = needsNumber || len(found) > 0 && isGoodText(found[0]) && b.needs(kindTWA, kindIntegral)
 		})
 	}
@@ -222,6 +228,7 @@ func (b *batch) enterRange() {
 		s.edge, s.before, s.after = x, x.before, x.after
 		s.earlier = len(x.number) > 0 || b.states && slices.ContainsFunc(x.held, isGoodText)
 		s.count(x.counted)
+		s.rhythm = x.rhythm
 		if len(x.held) > 0 && len(x.number) > 0 {
 			s.hold(x.number[0].Time, nil, x.number[0].Value)
 		}

@@ -58,7 +58,8 @@ func (e *evaluator) periodsOf(ctx context.Context, ids []string) ([][]period, er
 	names := e.attributeNames()
 	out, shared := make([][]period, len(ids)), map[string][]period{}
 	var key []byte
-	return out, e.shard.Devices.Attributes(ctx, ids, names, e.Historical, func(device int, from int64, values []string) {
+	past := attributePast{e: e, ids: ids}
+	past.use = func(device int, from int64, values []string) {
 		key = appendKey(key[:0], values)
 		constant := shared[string(key)]
 		if constant == nil {
@@ -73,7 +74,13 @@ func (e *evaluator) periodsOf(ctx context.Context, ids []string) ([][]period, er
 			next.from = from
 			out[device] = append(out[device], next)
 		}
-	})
+	}
+	if !e.Historical && !e.Nearest {
+		return out, e.shard.Devices.Attributes(ctx, ids, names, false, past.use)
+	}
+	err := e.shard.Devices.Attributes(ctx, ids, names, true, past.add)
+	past.flush()
+	return out, err
 }
 
 func (e *evaluator) newPeriod(values []string) period {

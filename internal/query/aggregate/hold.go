@@ -97,7 +97,8 @@ func (s *series) hold(time int64, key *telemetry.Key, value float64) {
 	case e.inFuture(time) && s.declared.Type != sensor.Planned:
 		s.elapse(e.end(h.since))
 	default:
-		s.followRhythm(time)
+		s.noteSilence(time)
+		s.rhythm.add(time, key, value)
 		s.elapse(time)
 	}
 	expired := key != nil && key.Text == store.ExpiredText
@@ -106,7 +107,7 @@ func (s *series) hold(time int64, key *telemetry.Key, value float64) {
 			"that is declared as a state", s.sensor, formatTime(time)))
 	}
 	if expired || effect == interpret.Ends {
-		if key != nil && key.IsAbsent() && h.known {
+		if key != nil && key.IsAbsent() && !key.IsEnded() && h.known {
 			s.assumeHold(time, "had no value", "unknown time and not as an unchanged value: declare its type, or ignore_null,")
 		}
 		*h = held{}

@@ -49,7 +49,7 @@ func (e *evaluator) reportMoves(ctx context.Context) error {
 		return nil
 	}
 	var by []string
-	if !e.Historical {
+	if !e.Historical && !e.Nearest {
 		by = e.attributeNames()
 	}
 	return past.Moved(ctx, e.Selection, by, e.From, func(m Move) bool {

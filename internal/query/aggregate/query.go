@@ -23,10 +23,12 @@ type Query struct {
 	// Declared is in the order of precedence.
 	Declared []sensor.Declaration `json:",omitempty"`
 
-	Grouped    bool
-	By         []string // attribute names or ByGroup; empty if all devices form one group
-	Historical bool     // By refers to the time of each reading
-	Rank       int      // 0, or how many devices or groups remain per bucket
+	Grouped bool
+	By      []string // attribute names or ByGroup; empty if all devices form one group
+	// Nearest is like Historical, but the nearest known value stands in for a time that the history lacks.
+	Nearest    bool `json:",omitempty"`
+	Historical bool // By refers to the time of each reading
+	Rank       int  // 0, or how many devices or groups remain per bucket
 	Lowest     bool
 	// Partial accepts groups and rankings that omit devices or periods. Only the coordinator needs it.
 	Partial bool `json:"-"`

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"math"
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/query/interpret"
@@ -105,9 +106,27 @@ func (s *series) holdSpan(p *scan.Summary, numbers bool) {
 	}
 	s.elapse(min(p.LastTime, s.e.To))
 	h.shares = nil
-	s.rhythm = rhythm{last: p.LastTime, gap: t.Gap, told: s.rhythm.told}
-	if numbers && similar(t.Gap, t.Length/int64(p.Count-1)) {
-		s.rhythm.steady = int(p.Count) - 1
+	s.rhythm.addPiece(p, &t, numbers)
+}
+
+// addPiece follows the readings of a piece after its first one, as far as the rollup describes them.
+func (r *rhythm) addPiece(p *scan.Summary, t *scan.Timing, numbers bool) {
+	gap := t.Length / int64(p.Count-1)
+	regular := numbers && similar(t.Gap, gap)
+	if !regular || !similar(gap, r.gap) {
+		*r = rhythm{told: r.told}
+	}
+	r.last, r.gap = p.LastTime, gap
+	if !regular {
+		return
+	}
+	r.steady += int(p.Count) - 1
+	r.values[0] = p.Last
+	switch {
+	case !t.Binary && p.Min != p.Max:
+		r.varied = rhythmGaps - 1
+	case p.Min == p.Max, math.Abs(2*p.Sum-float64(p.Count)) > 1: // not every reading of a switch was a change
+		r.repeated = rhythmGaps - 1
 	}
 }
 

@@ -46,8 +46,8 @@ func TestRollupsGiveTheTotalsOfTheirReadings(t *testing.T) {
 		declaration, agg string
 		next             func(float64) float64
 	}{
-		{`{"sensor":"other"}`, "integral,twa", func(float64) float64 { return r.Float64() }},
-		{`{"sensor":"other"}`, "duration:on,share:off", func(float64) float64 { return float64(r.IntN(2)) }},
+		{`{"sensor":"v","type":"measurement"}`, "integral,twa", func(float64) float64 { return r.Float64() }},
+		{`{"sensor":"v","type":"state"}`, "duration:on,share:off", func(float64) float64 { return float64(r.IntN(2)) }},
 		{`{"sensor":"v","error_codes":[-127],"interval":"1m"}`, "integral,avg,min,count", func(float64) float64 { return r.Float64() }},
 		{`{"sensor":"v","type":"state","min":0}`, "duration:2,duration:>0", func(float64) float64 { return float64(r.IntN(4)) }},
 		{`{"sensor":"v","type":"resetting_counter","modulus":256,"min":0}`, "increase", count(256)},
@@ -70,6 +70,25 @@ func TestRollupsGiveTheTotalsOfTheirReadings(t *testing.T) {
 		got, err := alone(d.expired(sensor.Outlines(texts)("v"))).query(q)
 		if err != nil || figures(got.Rows) != figures(want.Rows) || len(got.Warnings) > 0 {
 			t.Errorf("%s of %s:\n got %s\nwant %s\n%v %v", c.agg, c.declaration, figures(got.Rows), figures(want.Rows), got.Warnings, err)
+		}
+	}
+}
+
+func TestRollupsShowTheOutagesOfTheirReadings(t *testing.T) {
+	for _, value := range []func(int64) float64{
+		func(minute int64) float64 { return 2 },
+		func(minute int64) float64 { return float64(1 + minute%7) },
+		func(minute int64) float64 { return float64(min(1, minute%3)) },
+	} {
+		d := &testDevice{}
+		for minute := range int64(12 * 60) {
+			if m := minute % 180; m < 65 || m >= 90 && m < 131 { // the first outage begins just after a full hour
+				d.readings = append(d.readings, reading{minute * 60 * second, "v", value(minute)})
+			}
+		}
+		q := hours("integral", 0, 12, 1)
+		if want, got := must(alone(d).query(q)), must(alone(d.expired(store.Outline{})).query(q)); figures(got.Rows) != figures(want.Rows) {
+			t.Errorf("got  %s\nwant %s", figures(got.Rows), figures(want.Rows))
 		}
 	}
 }

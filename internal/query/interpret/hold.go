@@ -22,7 +22,7 @@ func EffectOf(d *sensor.Declaration, key *telemetry.Key, value float64) Effect {
 	switch {
 	case key == nil && d.Allows(value), key != nil && key.Status == telemetry.StatusGood:
 		return Sets
-	case key != nil && key.IsAbsent() && d.IgnoreNull:
+	case key != nil && key.IsAbsent() && !key.IsEnded() && d.IgnoreNull:
 		return Keeps
 	}
 	return Ends

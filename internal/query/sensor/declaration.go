@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/zone"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -49,19 +50,20 @@ const (
 
 // Declaration describes the sensors with a name or pattern. The zero value declares nothing.
 type Declaration struct {
-	Sensor     string    `json:"sensor"`
-	Devices    string    `json:"devices,omitempty"`
-	Type       Type      `json:"type,omitempty"`
-	Modulus    float64   `json:"modulus,omitempty"`
-	ResetAt    string    `json:"reset_at,omitempty"`  // a time of day
-	TimeZone   string    `json:"time_zone,omitempty"` // of ResetAt; empty is UTC
-	Unit       string    `json:"unit,omitempty"`
-	Min        *float64  `json:"min,omitempty"`
-	Max        *float64  `json:"max,omitempty"`
-	ErrorCodes []float64 `json:"error_codes,omitempty"`
-	IgnoreNull bool      `json:"ignore_null,omitempty"`
-	MinChange  float64   `json:"min_change,omitempty"`
-	Interval   string    `json:"interval,omitempty"`
+	Sensor     string            `json:"sensor"`
+	Devices    string            `json:"devices,omitempty"`
+	Type       Type              `json:"type,omitempty"`
+	DataType   readings.DataType `json:"data_type,omitempty"`
+	Modulus    float64           `json:"modulus,omitempty"`
+	ResetAt    string            `json:"reset_at,omitempty"`  // a time of day
+	TimeZone   string            `json:"time_zone,omitempty"` // of ResetAt; empty is UTC
+	Unit       string            `json:"unit,omitempty"`
+	Min        *float64          `json:"min,omitempty"`
+	Max        *float64          `json:"max,omitempty"`
+	ErrorCodes []float64         `json:"error_codes,omitempty"`
+	IgnoreNull bool              `json:"ignore_null,omitempty"`
+	MinChange  float64           `json:"min_change,omitempty"`
+	Interval   string            `json:"interval,omitempty"`
 	// FromMetadata makes each number under the metadata key Sensor a reading.
 	FromMetadata bool `json:"from_metadata,omitempty"`
 
@@ -75,6 +77,8 @@ func (d *Declaration) Validate() error {
 		return fmt.Errorf("sensor must be a name or a pattern with *, of 1 to %d bytes without control characters", telemetry.NameBytesMax)
 	case !slices.Contains(types, d.Type):
 		return fmt.Errorf("type is %.40q: use lifetime_counter, resetting_counter, amount, measurement, state or planned", d.Type)
+	case d.DataType != "" && d.DataType != readings.Numbers && d.DataType != readings.Texts:
+		return fmt.Errorf("data_type is %.40q: use number or text", d.DataType)
 	case len(d.Unit) > unitBytesMax || strings.ContainsFunc(d.Unit, unicode.IsControl):
 		return fmt.Errorf("unit must have at most %d bytes, without control characters", unitBytesMax)
 	case d.MinChange < 0 || d.MinChange > math.MaxFloat32:

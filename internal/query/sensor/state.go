@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
@@ -34,6 +35,7 @@ type State struct {
 	// The rest is derived.
 	ordered    []*compiled
 	attributes []string   // that selectors use
+	typed      bool       // see HasDataTypes
 	metadata   []string   // see FromMetadata
 	planned    bool       // some declaration has the type Planned
 	byNumber   []*summary // by the registry's number of a name
@@ -75,7 +77,9 @@ func (s *State) Replace(texts map[string]string) {
 	s.attributes = Attributes(texts)
 	s.planned = slices.ContainsFunc(s.ordered, func(d *compiled) bool { return d.Type == Planned })
 	s.metadata = nil
+	s.typed = false
 	for _, d := range s.ordered {
+		s.typed = s.typed || d.DataType != ""
 		if d.FromMetadata {
 			s.metadata = append(s.metadata, d.Sensor)
 		}
@@ -151,6 +155,14 @@ func (s *State) IgnoresNull(dev uint32, sensor string) bool {
 		return s.replaysWithoutNull()
 	}
 	return d.IgnoreNull
+}
+
+// HasDataTypes implements readings.Declarations.
+func (s *State) HasDataTypes() bool { return s.typed }
+
+// DataType implements readings.Declarations.
+func (s *State) DataType(dev uint32, sensor string) readings.DataType {
+	return s.ofName(dev, sensor).DataType
 }
 
 // Request replaces the declarations of a shard.

@@ -44,6 +44,9 @@ func (d *Draft) Columns() (columns []Column) {
 		}
 	}
 	taken := map[string]bool{"time": true, "device_id": true}
+	for _, word := range valueKeywords {
+		taken[word] = true
+	}
 	for i := range columns {
 		c := &columns[i]
 		plain := plainName(c.Sensor + c.Attribute)
@@ -58,6 +61,10 @@ func (d *Draft) Columns() (columns []Column) {
 	}
 	return columns
 }
+
+// valueKeywords select something else than a column of that name, without an error, unless they are quoted.
+var valueKeywords = strings.Fields(`user current_user session_user system_user current_role current_catalog current_schema
+	current_date current_time current_timestamp localtime localtimestamp true false null`)
 
 // plainName joins the letters and digits of a name with underscores, in lower case.
 func plainName(name string) string {

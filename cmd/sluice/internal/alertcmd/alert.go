@@ -73,7 +73,7 @@ type listCmd struct {
 	Open   bool `help:"Show only open alerts, most severe first."`
 	Newest bool `help:"List the newest alerts first, also with --open."`
 	Follow bool `short:"f" help:"Stream alerts as they open, worsen and close, until Ctrl-C."`
-	Limit  int  `default:"100" help:"Maximum number of alerts; 0 for all."`
+	Limit  int  `default:"100" help:"Maximum number of alerts; 0 for all, the default in a pipe or file."`
 	JSON   bool `name:"json" help:"Print JSON, one alert per line."`
 }
 

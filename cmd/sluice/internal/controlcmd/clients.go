@@ -41,7 +41,7 @@ type clientsListCmd struct {
 	Contains  string `help:"Filter by client id substring."`
 	Address   string `help:"Filter by remote address: 10.1.2.3, 10.1.2.3:50123 or 10.1.0.0/16."`
 	Protocol  string `help:"Filter by MQTT version: 3.1, 3.1.1 or 5."`
-	Limit     int    `default:"1000" help:"Maximum number of clients; 0 for all."`
+	Limit     int    `default:"1000" help:"Maximum number of clients; 0 for all, the default in a pipe or file."`
 	Count     bool   `help:"Print only the number of matching clients."`
 	listing.FormatFlag
 }

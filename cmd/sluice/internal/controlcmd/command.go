@@ -227,7 +227,7 @@ type commandListCmd struct {
 	Device string   `arg:"" optional:"" help:"Filter by device."`
 	Status []string `help:"Filter by status: open, waiting, sent, delivered, in_progress, succeeded, failed, rejected, timed_out, canceled."`
 	ID     string   `name:"id" help:"Filter by command id, to show one command on all its devices."`
-	Limit  int      `default:"1000" help:"Maximum number of commands; 0 for all."`
+	Limit  int      `default:"1000" help:"Maximum number of commands; 0 for all, the default in a pipe or file."`
 	listing.FormatFlag
 }
 

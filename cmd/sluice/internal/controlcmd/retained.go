@@ -23,7 +23,7 @@ type RetainedCmd struct {
 type retainedListCmd struct {
 	connect.APIFlags
 	Filter    string `arg:"" default:"#" help:"MQTT topic filter (${default}). A topic without wildcards returns its full payload."`
-	Limit     int    `default:"1000" help:"Maximum number of messages; 0 for all."`
+	Limit     int    `default:"1000" help:"Maximum number of messages; 0 for all, the default in a pipe or file."`
 	NoPayload bool   `help:"Omit the payloads, which needs only the viewer role."`
 	listing.FormatFlag
 }

@@ -25,7 +25,7 @@ type DeadletterCmd struct {
 type deadletterListCmd struct {
 	connect.APIFlags
 	Device string `help:"Filter by device."`
-	Limit  int    `default:"100" help:"Maximum number of results; 0 for all."`
+	Limit  int    `default:"100" help:"Maximum number of results; 0 for all, the default in a pipe or file."`
 	JSON   bool   `name:"json" help:"Print JSON, one complete row per line."`
 }
 

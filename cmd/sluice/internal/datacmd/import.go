@@ -30,14 +30,15 @@ type ImportCmd struct {
 	DryRun      bool   `group:"Progress:" help:"Report the detected format and any errors without sending data."`
 	State       string `group:"Progress:" placeholder:"FILE" help:"State file for resuming, or none to disable; default: FILE.sluice-import."`
 	Restart     bool   `group:"Progress:" help:"Start from the first line, ignoring the state file."`
-	Strict      bool   `group:"Progress:" help:"Send nothing if a column would be skipped, and exit with an error if any line or cell is not stored."`
+	Strict      bool   `group:"Progress:" xor:"loss" help:"Send nothing if a column would be skipped, and exit with an error if the readings cannot be verified."`
+	AllowLoss   bool   `group:"Progress:" xor:"loss" help:"Exit with 0 although lines, cells or columns were skipped, or readings are too old to be kept."`
 	KeepRepeats bool   `group:"Progress:" help:"Keep duplicate readings (same sensor, time and value) by storing them one microsecond apart."`
 	Notify      bool   `group:"Progress:" help:"Send notifications for anomalies in the imported readings."`
-	NoPublish   bool   `group:"Progress:" help:"Keep the readings from MQTT subscribers and bridges. This allows batches, which need less CPU time."`
+	Publish     bool   `group:"Progress:" negatable:"" help:"Also send the readings to MQTT subscribers and bridges, which take them for current ones."`
 	NoVerify    bool   `group:"Progress:" help:"Do not look the readings up in the store; report only acknowledgements."`
 	InFlight    int    `group:"Progress:" default:"512" help:"Maximum number of unacknowledged publishes."`
 	Connections int    `group:"Progress:" default:"0" help:"Number of MQTT connections; 0 means two per broker."`
-	Batch       int    `group:"Progress:" default:"0" help:"Lines per publish; 0 means one, or 500 with --no-publish."`
+	Batch       int    `group:"Progress:" default:"0" help:"Lines per publish; 0 means 500, or one with --publish."`
 }
 
 // Help returns the detailed help text.
@@ -45,10 +46,10 @@ func (ImportCmd) Help() string {
 	return `The import first prints the detected format and any skipped columns. If the file is ambiguous,
 for example about whether 1/2/2026 is in January, it names the flag that resolves this.
 
-Each line is published with QoS 1. The readings are looked up in the store before and afterwards,
+The readings are looked up in the store before and afterwards,
 and reported as stored, already present or missing. Run the command again to resume an interrupted
-import. Invalid lines and cells are reported on stderr and skipped. The exit code is still 0 unless
---strict is set, nothing could be stored, readings are missing, or the import was interrupted.
+import. Invalid lines and cells are reported on stderr and skipped. The valid ones are stored, and the
+exit code is 1 unless --allow-loss is set.
 
   sluice import house.csv --device-id gas-meter --dry-run
   sluice import house.csv --device-id gas-meter --time-zone Europe/Berlin
@@ -65,7 +66,9 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 	report := &importreport.Lines{W: output.Stderr, What: "not stored as telemetry"}
 	cfg.Bad = report.Bad
 	var saved error
+	var leftOut []string
 	cfg.Understood = func(f *datafile.File) {
+		leftOut = f.LeftOut
 		var b strings.Builder
 		saved, report.Unit = c.understood(&b, f), f.Unit()
 		w := report.W
@@ -84,7 +87,7 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 		report.End()
 		if err == nil {
 			printCheck(output.Stdout, report.Unit, &sum)
-			err = c.verdict(&sum)
+			err = c.verdict(&sum, leftOut)
 		}
 		return errors.Join(err, saved)
 	}
@@ -120,13 +123,13 @@ func (c *ImportCmd) Run(ctx context.Context) error {
 	}
 	printVerification(output.Stdout, &sum)
 	importreport.PrintGaps(output.Stderr, sum.Gaps)
-	return errors.Join(c.verdict(&sum), saved)
+	return errors.Join(c.verdict(&sum, leftOut), saved)
 }
 
 // config is the part that asks nobody.
 func (c *ImportCmd) config() (importer.Config, error) {
 	cfg := importer.Config{
-		State: c.State, Restart: c.Restart, Strict: c.Strict, KeepRepeats: c.KeepRepeats, Notify: c.Notify, Unpublished: c.NoPublish,
+		State: c.State, Restart: c.Restart, Strict: c.Strict, KeepRepeats: c.KeepRepeats, Notify: c.Notify, Unpublished: !c.Publish,
 		InFlight: c.InFlight, Connections: c.Connections, Batch: c.Batch,
 	}
 	var err error
@@ -150,22 +153,28 @@ func (c *ImportCmd) config() (importer.Config, error) {
 }
 
 // verdict decides the exit code of an import that reached the end.
-func (c *ImportCmd) verdict(sum *importer.Summary) error {
+func (c *ImportCmd) verdict(sum *importer.Summary, leftOut []string) error {
+	const orAllow = ", or add --allow-loss"
 	lost := sum.Bad + sum.Quarantined + sum.Refused
-	if lost == 0 && sum.Cells > 0 && c.Strict {
-		return fmt.Errorf("%d cells were not stored as telemetry: correct and import them again, or omit --strict", sum.Cells)
-	}
 	switch {
 	case sum.Verified != nil && sum.Verified.Missing > 0:
 		return importreport.Missing(sum.Verified.Missing)
 	case sum.VerifyErr != nil && c.Strict:
 		return errors.New("the readings were acknowledged but not verified: run the command again, or omit --strict")
-	case sum.Expired > 0 && c.Strict:
-		return fmt.Errorf("%d readings are older than store.retention and will not be kept: raise it and import them again, or omit --strict", sum.Expired)
 	case lost > 0 && sum.Messages == 0:
 		return errors.New("nothing was imported: see the lines above, and check the column mapping")
-	case lost > 0 && c.Strict:
-		return fmt.Errorf("%d of %d lines were not stored as telemetry: correct and import them again, or omit --strict", lost, sum.Lines)
+	case c.AllowLoss:
+		return nil
+	case lost > 0:
+		return fmt.Errorf("%d of %d lines were not stored as telemetry: correct and import them again"+orAllow, lost, sum.Lines)
+	case sum.Cells > 0:
+		return fmt.Errorf("%d cells were not stored as telemetry: correct and import them again"+orAllow, sum.Cells)
+	case sum.Expired > 0:
+		return fmt.Errorf("%d readings are older than store.retention and will not be kept: raise it and import them again"+orAllow, sum.Expired)
+	case sum.Doubtful > 0:
+		return fmt.Errorf("%d times lie in an hour that came twice, and may be an hour early: give --time-zone as an offset"+orAllow, sum.Doubtful)
+	case len(leftOut) > 0:
+		return fmt.Errorf("skipped %s: use --map COLUMN=NAME or COLUMN=@skip, select columns with --sensors"+orAllow, strings.Join(leftOut, ", "))
 	}
 	return nil
 }

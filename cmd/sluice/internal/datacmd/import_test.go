@@ -31,21 +31,21 @@ func TestSummaries(t *testing.T) {
 
 func TestVerdictOfAnImport(t *testing.T) {
 	for _, c := range []struct {
-		sum    importer.Counts
-		strict bool
-		fails  bool
+		sum     importer.Counts
+		allowed bool
+		fails   bool
 	}{
-		{importer.Counts{Lines: 10, Messages: 10}, true, false},
-		{importer.Counts{Lines: 10, Messages: 9, Bad: 1}, false, false},
-		{importer.Counts{Lines: 10, Messages: 9, Bad: 1}, true, true},
-		{importer.Counts{Lines: 10, Messages: 9, Quarantined: 1}, true, true},
-		{importer.Counts{Lines: 10, Bad: 10}, false, true},
-		{importer.Counts{Lines: 10, Refused: 10}, false, true},
-		{importer.Counts{Lines: 1, Empty: 1}, true, false},
+		{importer.Counts{Lines: 10, Messages: 10}, false, false},
+		{importer.Counts{Lines: 10, Messages: 9, Bad: 1}, true, false},
+		{importer.Counts{Lines: 10, Messages: 9, Bad: 1}, false, true},
+		{importer.Counts{Lines: 10, Messages: 9, Quarantined: 1}, false, true},
+		{importer.Counts{Lines: 10, Bad: 10}, true, true},
+		{importer.Counts{Lines: 10, Refused: 10}, true, true},
+		{importer.Counts{Lines: 1, Empty: 1}, false, false},
 	} {
-		cmd := ImportCmd{Strict: c.strict}
-		if err := cmd.verdict(&importer.Summary{Counts: c.sum}); (err != nil) != c.fails {
-			t.Errorf("%+v strict %v: %v", c.sum, c.strict, err)
+		cmd := ImportCmd{AllowLoss: c.allowed}
+		if err := cmd.verdict(&importer.Summary{Counts: c.sum}, nil); (err != nil) != c.fails {
+			t.Errorf("%+v with --allow-loss %v: %v", c.sum, c.allowed, err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ type fileFlags struct {
 	Format     string   `group:"Input:" default:"auto" enum:"auto,csv,json,ndjson,xlsx,parquet,line-protocol" help:"Input format: auto, csv, json, ndjson (one object or message per line), xlsx, parquet or line-protocol."`
 	Delimiter  string   `group:"Input:" default:"auto" help:"CSV delimiter: a character, tab, space (runs of whitespace) or auto."`
 	Decimal    string   `group:"Input:" placeholder:"MARK" help:"Decimal separator (. or ,) if it cannot be detected."`
-	Encoding   string   `group:"Input:" placeholder:"NAME" help:"Text encoding, such as windows-1252 or shift_jis; UTF-8, UTF-16 and Windows-1252 are detected automatically."`
+	Encoding   string   `group:"Input:" placeholder:"NAME" help:"Text encoding, such as windows-1252 or shift_jis; default: that of a byte order mark, or UTF-8."`
 	NoHeader   bool     `group:"Input:" help:"Treat the first line as data."`
 	Columns    []string `group:"Input:" placeholder:"NAME" help:"Column names for a file without a header; default: c1,c2,..."`
 	Sheet      []string `group:"Input:" placeholder:"NAME" help:"Workbook sheets to read; default: all sheets with the same columns."`

@@ -34,7 +34,7 @@ func (f *quarantineFilter) query() client.ListQuery {
 type quarantineListCmd struct {
 	connect.APIFlags
 	quarantineFilter
-	Limit int  `default:"100" help:"Maximum number of results; 0 for all."`
+	Limit int  `default:"100" help:"Maximum number of results; 0 for all, the default in a pipe or file."`
 	JSON  bool `name:"json" help:"Print JSON, one message per line, with the full payload."`
 }
 

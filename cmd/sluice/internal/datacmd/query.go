@@ -30,7 +30,7 @@ type QueryCmd struct {
 	Sensor  []string `sep:"none" placeholder:"NAME" help:"Only this sensor; may be repeated."`
 	From    string   `placeholder:"TIME" help:"Start time: RFC 3339, a date, Unix seconds or milliseconds, or 2h for two hours ago."`
 	To      string   `placeholder:"TIME" help:"End time (exclusive)."`
-	Limit   int      `default:"1000" help:"Maximum number of readings or buckets; 0 for all."`
+	Limit   int      `default:"1000" help:"Maximum number of readings or buckets; 0 for all, the default in a pipe or file."`
 	Order   string   `default:"asc" enum:"asc,desc" help:"Sort order: asc (oldest first) or desc (newest first)."`
 	Step    string   `placeholder:"LENGTH" help:"Aggregate readings into buckets of this size: 30s, 1m, 1h, 1d, 1w, 1mo, or all for a single bucket."`
 	TZ      string   `name:"tz" placeholder:"ZONE" help:"Time zone for dates and for aligning buckets, such as Europe/Berlin."`
@@ -43,7 +43,7 @@ type QueryCmd struct {
 
 	Offset       string `placeholder:"DURATION" help:"Start buckets later by the local clock: 6h for days from 06:00, 12d for months from the 13th."`
 	MaxHold      string `placeholder:"DURATION" help:"How long a reading stays in force for twa, integral, duration, share and --fill, such as 15m."`
-	AttributesAt string `default:"now" enum:"now,reading" help:"Whether --by uses the current attributes (now) or those at the time of each reading (reading)."`
+	AttributesAt string `default:"" enum:",now,reading" placeholder:"now|reading" help:"--by uses the attributes at the time of each reading; now takes the current ones, and reading shows gaps as (unknown)."`
 	Partial      bool   `help:"Let --by, --top and --bottom omit the devices and periods that cannot be computed, with warnings."`
 	listing.FormatFlag
 
@@ -141,11 +141,10 @@ func (c *QueryCmd) withBuckets(q client.ReadingsQuery) (_ client.ReadingsQuery, 
 			return q, fmt.Errorf("invalid --max-hold %s: use a positive duration such as 15m", c.MaxHold)
 		}
 	}
-	if c.AttributesAt == "reading" {
-		if q.AttributesAt = c.AttributesAt; len(c.By) == 0 {
-			return q, errors.New("--attributes-at applies only to --by: add --by site, for example")
-		}
+	if c.AttributesAt == "reading" && len(c.By) == 0 {
+		return q, errors.New("--attributes-at applies only to --by: add --by site, for example")
 	}
+	q.AttributesAt = c.AttributesAt
 	q.Fill, q.By, q.Top, q.Bottom = c.Fill, c.By, c.Top, c.Bottom
 	if c.Step == v1.StepAll {
 		q.Whole = true

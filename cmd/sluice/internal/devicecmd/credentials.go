@@ -118,7 +118,7 @@ type deviceCredentialsCmd struct {
 	connect.APIFlags
 	ID      string `arg:"" optional:"" help:"Device id; default: all registered devices."`
 	Expires string `placeholder:"TIME" help:"Show only devices with no credential valid beyond this period, such as 30d."`
-	Limit   int    `default:"1000" help:"Maximum number of devices; 0 for all."`
+	Limit   int    `default:"1000" help:"Maximum number of devices; 0 for all, the default in a pipe or file."`
 	JSON    bool   `name:"json" help:"Print JSON, one device per line."`
 }
 

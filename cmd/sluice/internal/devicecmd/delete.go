@@ -109,7 +109,7 @@ func (c *deleteCmd) delete(ctx context.Context, cl *client.Client, ids []string)
 type deletedCmd struct {
 	connect.APIFlags
 	ID    string `arg:"" optional:"" help:"Device id; default: all."`
-	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all."`
+	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all, the default in a pipe or file."`
 	JSON  bool   `name:"json" help:"Print JSON, one device per line."`
 }
 

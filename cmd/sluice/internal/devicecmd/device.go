@@ -44,7 +44,7 @@ type DeviceCmd struct {
 type deviceListCmd struct {
 	connect.APIFlags
 	Where string `placeholder:"EXPRESSION" help:"Filter expression, such as attributes.model = \"x1\" and (last_seen < -1h or anomaly)."`
-	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all."`
+	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all, the default in a pipe or file."`
 	JSON  bool   `name:"json" help:"Print JSON, one device per line."`
 }
 

@@ -29,6 +29,7 @@ type deviceImportCmd struct {
 	Tokens       string `placeholder:"FILE" xor:"makes" help:"Generate a token for each device without a credential, and write the tokens to this new CSV file."`
 	Certificates string `placeholder:"DIR" xor:"makes" help:"Issue a certificate for each device without a credential, and write ID.pem and ID.key to this directory."`
 	Refused      string `placeholder:"FILE" help:"Write rejected lines and the reasons to this CSV file; default: print them."`
+	Encoding     string `placeholder:"NAME" help:"Text encoding of a CSV file, such as windows-1252; default: that of a byte order mark, or UTF-8."`
 	Restart      bool   `help:"Start from the first line instead of resuming an earlier import."`
 	userFlags
 }
@@ -95,7 +96,7 @@ func (c *deviceImportCmd) Run(ctx context.Context) error {
 	if c.userFlags != (userFlags{}) {
 		return fmt.Errorf("%s is not a file of Mosquitto or EMQX, so --dry-run, --leave-out and the hash flags do not apply", c.File)
 	}
-	file, err := datafile.OpenCells(c.File, stdin)
+	file, err := datafile.OpenCells(c.File, stdin, c.Encoding)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (c *deviceImportCmd) Run(ctx context.Context) error {
 		return err
 	}
 	if c.File != "-" {
-		if im.rows, err = countRows(c.File); err != nil {
+		if im.rows, err = countRows(c.File, c.Encoding); err != nil {
 			return err
 		}
 	}
@@ -207,8 +208,8 @@ func columnNames(cells []string) []string {
 }
 
 // countRows reads a file once for the sake of the progress: 100,000 devices take some 50 ms.
-func countRows(path string) (n int64, err error) {
-	file, err := datafile.OpenCells(path, nil)
+func countRows(path, encoding string) (n int64, err error) {
+	file, err := datafile.OpenCells(path, nil, encoding)
 	if err != nil {
 		return 0, err
 	}

@@ -66,7 +66,7 @@ func inGroup(name string) string {
 type groupShowCmd struct {
 	connect.APIFlags
 	Name  string `arg:"" help:"Name of the group."`
-	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all."`
+	Limit int    `default:"1000" help:"Maximum number of devices; 0 for all, the default in a pipe or file."`
 	JSON  bool   `name:"json" help:"Print JSON, one device per line."`
 }
 

@@ -20,7 +20,7 @@ type deviceHealthCmd struct {
 	connect.APIFlags
 	IDs   []string `arg:"" name:"id" optional:"" help:"Device ids; default: all."`
 	Where string   `placeholder:"EXPRESSION" help:"Filter expression, such as group = \"lamps\" and (battery_days < 30 or rate < 6)."`
-	Limit int      `default:"1000" help:"Maximum number of devices; 0 for all."`
+	Limit int      `default:"1000" help:"Maximum number of devices; 0 for all, the default in a pipe or file."`
 	JSON  bool     `name:"json" help:"Print JSON, one device per line."`
 }
 

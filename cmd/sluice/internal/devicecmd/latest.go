@@ -23,7 +23,7 @@ type deviceLatestCmd struct {
 	IDs     []string `arg:"" optional:"" name:"id" help:"Device ids; default: all devices."`
 	Where   string   `placeholder:"EXPRESSION" help:"Select devices by filter instead of by id, such as attributes.model = \"x1\"."`
 	Sensor  []string `sep:"none" placeholder:"NAME" help:"Only this sensor; may be repeated."`
-	Limit   int      `default:"1000" help:"Maximum number of readings; 0 for all."`
+	Limit   int      `default:"1000" help:"Maximum number of readings; 0 for all, the default in a pipe or file."`
 	Include string   `placeholder:"text" help:"Also print text states in JSON and CSV. Tables always show them."`
 	listing.FormatFlag
 

@@ -17,7 +17,7 @@ type timelineCmd struct {
 	From    string `placeholder:"TIME" help:"Start time: RFC 3339, a date, Unix seconds or milliseconds, or 2h for two hours ago."`
 	To      string `placeholder:"TIME" help:"End time (exclusive)."`
 	Include string `placeholder:"bad" help:"Also print the intervals that are bad, stale or uncertain."`
-	Limit   int    `default:"1000" help:"Maximum number of intervals; 0 for all."`
+	Limit   int    `default:"1000" help:"Maximum number of intervals; 0 for all, the default in a pipe or file."`
 	listing.FormatFlag
 }
 

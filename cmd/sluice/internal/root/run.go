@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/cmdline"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 )
 
@@ -47,7 +48,7 @@ func Run(ctx context.Context, args []string) int {
 func NewParser(args []string) (*kong.Kong, error) {
 	return cmdline.New(grammar(args), Examples, kong.Name("sluice"),
 		kong.Vars{"version": buildinfo.Line(buildinfo.Version, buildinfo.Revision)},
-		kong.Resolvers(kong.ResolverFunc(connect.ResolveNodes)),
+		kong.Resolvers(kong.ResolverFunc(connect.ResolveNodes), kong.ResolverFunc(listing.ResolveLimit)),
 		kong.Description("A distributed time-series ingestion cluster for devices."))
 }
 

@@ -49,7 +49,7 @@ func lineOfBackup(m *backup.Manifest) backupLine {
 
 type backupListCmd struct {
 	repositoryFlags
-	Limit  int           `default:"20" help:"Number of recent backups to list; 0 for all."`
+	Limit  int           `default:"20" help:"Number of recent backups to list; 0 for all, the default in a pipe or file."`
 	MaxAge time.Duration `placeholder:"5m" help:"Fail unless the latest backup contains all data acknowledged up to this long ago."`
 	JSON   bool          `name:"json" help:"Print JSON."`
 }
