@@ -59,7 +59,7 @@ down: ## stop the background cluster
 	@deploy/dev.sh down $(DATA)
 
 faults: build bin/sluice-mutations ## run each fault scenario once, on disks that simulate power loss (ONLY=F1,F4 SEED=7)
-	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) --seed $(or $(SEED),1)
+	$(GO) run ./e2e/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations $(if $(ONLY),--only $(ONLY)) --seed $(or $(SEED),1)
 	$(if $(ONLY),,$(MAKE) faults-partial)
 
 upgrade-drill: ## upgrade from the previous release under load, roll back, upgrade again and finish, with both stores (RELEASE=REVISION ONLY=files; DATABASE=superuser's URL adds TimescaleDB)
@@ -72,7 +72,7 @@ bin/sluice-mutations: FORCE
 FORCE:
 
 sim: ## simulate nodes and shards under faults in virtual time; about two minutes (SIM_SEEDS=8, or SIM_SEED=7 for one seed)
-	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|KeepsItsPromises|LoseNothingWhatever|DisksThatLie' ./internal/simcluster ./bench/sim
+	SIM_SEEDS=$${SIM_SEEDS:-8} $(GO) test -count 1 -timeout 60m -v -run 'SurviveWhatever|KeepsItsPromises|LoseNothingWhatever|DisksThatLie' ./internal/testing/simcluster ./e2e/sim
 
 .PHONY: sim-mutations
 sim-mutations: ## verify that the simulation of the broker detects each injected bug
@@ -81,56 +81,56 @@ sim-mutations: ## verify that the simulation of the broker detects each injected
 .PHONY: model replay
 model: ## random sequences of operator actions, compared with a model (SEEDS=300 SEED=1 PARALLEL=4, or PLAN='postgres backup restore'; BINARY=FILE, REDUCE=1, TIMESCALE=directory of its postgres)
 	MODEL_SEED=$(SEED) MODEL_SEEDS=$(or $(SEEDS),$(if $(SEED),1,300)) MODEL_PLAN='$(PLAN)' MODEL_REDUCE=$(REDUCE) MODEL_BINARY=$(abspath $(BINARY)) \
-		MODEL_TIMESCALE=$(abspath $(TIMESCALE)) $(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./bench/model
+		MODEL_TIMESCALE=$(abspath $(TIMESCALE)) $(GO) test -count 1 -timeout 0 -parallel $(or $(PARALLEL),4) -v -run TestSeeds ./e2e/model
 
 replay: ## replay the recordings in SLUICE_DATA over MQTT during a migration, kill -9, a resize, a restore and a rollback (DATABASE=TimescaleDB URL)
 	@MODEL_DATABASE='$(or $(DATABASE),local)' MODEL_PLAN='$(PLAN)' MODEL_BINARY=$(abspath $(BINARY)) \
-		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./bench/model
+		$(GO) test -count 1 -timeout 0 -v -run TestReplay ./e2e/model
 
 # With CI set, a missing tool fails the run instead of skipping it.
 .PHONY: fleet
 fleet: $(if $(BINARY),,build) ## check the cookbook and the console against the reference fleet during ingest (DEVICES=100000 NODES=3 SEED=7 ONLY=Console; STORE=postgres or DATABASE=URL of an empty one)
-	@cd bench/internal/fleetcheck && CI=1 FLEET_DEVICES=$(or $(DEVICES),10000) FLEET_NODES=$(or $(NODES),1) FLEET_SEED=$(SEED) FLEET_ONLY='$(ONLY)' \
+	@cd e2e/fleetcheck && CI=1 FLEET_DEVICES=$(or $(DEVICES),10000) FLEET_NODES=$(or $(NODES),1) FLEET_SEED=$(SEED) FLEET_ONLY='$(ONLY)' \
 		FLEET_STORE=$(if $(DATABASE),postgres,$(or $(STORE),embedded)) FLEET_DATABASE='$(DATABASE)' FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestReferenceFleet
 
 .PHONY: bench-rules
 bench-rules: $(if $(BINARY),,build) ## the CPU time of ingest in two clusters, without rules and with 100 (DEVICES=100000 RATE=8000)
-	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
+	@cd e2e/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestRuleCost
 
 .PHONY: bench-apply
 bench-apply: $(if $(BINARY),,build) ## the p99 of PUBACK at half load, with and without an apply of 200 rules (DEVICES=1000000 NODES=3 ROUNDS=3)
-	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),1000000) FLEET_NODES=$(or $(NODES),3) FLEET_ROUNDS=$(or $(ROUNDS),3) \
+	@cd e2e/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),1000000) FLEET_NODES=$(or $(NODES),3) FLEET_ROUNDS=$(or $(ROUNDS),3) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestApplyLatency
 
 .PHONY: fleet-sensors
 fleet-sensors: $(if $(BINARY),,build) ## check totals and alerts of each sensor type, before and after retention (DEVICES=100000 STORE=postgres DATABASE=URL)
-	@cd bench/internal/fleetcheck && CI=1 FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=$(or $(NODES),1) \
+	@cd e2e/fleetcheck && CI=1 FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=$(or $(NODES),1) \
 		FLEET_STORE=$(if $(DATABASE),postgres,$(or $(STORE),embedded)) FLEET_DATABASE='$(DATABASE)' FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -v -run TestDeclaredSensors
 
 .PHONY: bench-declared
 bench-declared: $(if $(BINARY),,build) ## the CPU time of queries on undeclared and declared sensors, beside the previous release (DEVICES=100000 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd e2e/fleetcheck && \
 		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestCostOfDeclaredQueries
 
 .PHONY: bench-sensors
 bench-sensors: $(if $(BINARY),,build) ## the ingest capacity of one node with declared sensors, beside the previous release (DEVICES=100000 BEFORE=BINARY)
-	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd bench/internal/fleetcheck && \
+	@before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && cd e2e/fleetcheck && \
 		FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_NODES=1 FLEET_BEFORE="$$before" FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' \
 		$(GO) test -count 1 -timeout 0 -run TestCapacityWithDeclarations
 
 .PHONY: bench-peers
 bench-peers: test-deps $(if $(BINARY),,build) ## find one faulty meter in the reference fleet, and measure the CPU time that a comparison adds to ingest (DEVICES=100000 RATE=8000)
-	@cd bench/internal/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
+	@cd e2e/fleetcheck && FLEET_DEVICES=$(or $(DEVICES),100000) FLEET_RATE=$(or $(RATE),8000) \
 		FLEET_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' $(GO) test -count 1 -timeout 0 -run TestPeer
 
 .PHONY: bench-coap
 bench-coap: ## the CPU time of a CoAP message beside MQTT, and the memory of idle DTLS sessions (SESSIONS=100000)
 	@$(GO) test -run '^$$' -bench CoAPBesideMQTT -benchtime 5x ./e2e
-	@$(GO) test -run '^$$' -bench IdleSession -benchtime $(or $(SESSIONS),100000)x ./internal/services/coap
+	@$(GO) test -run '^$$' -bench IdleSession -benchtime $(or $(SESSIONS),100000)x ./internal/features/coap
 
 .PHONY: tune-detector
 tune-detector: ## choose the detector's constants with one set of SLUICE_DATA left out at a time, and remove each of its signals
@@ -141,7 +141,7 @@ elasticity-drill: ## scale from 3 to 15 nodes and back under a fivefold load, wi
 	SLUICE_DRILL_NODES=$(or $(NODES),15) SLUICE_DRILL_DEVICES=$(or $(DEVICES),60) $(GO) test -count 1 -timeout 60m -v -run ElasticityDrill ./e2e
 
 mutations: bin/sluice-mutations ## verify that the checks detect every injected bug
-	$(GO) run ./bench/faults/cmd/faults mutations --binary bin/sluice-mutations --dir $${TMPDIR:-/tmp}/sluice-mutations
+	$(GO) run ./e2e/faults/cmd/faults mutations --binary bin/sluice-mutations --dir $${TMPDIR:-/tmp}/sluice-mutations
 
 .PHONY: test-analysis bench-tier
 test-analysis: ## read the tier in SeaweedFS with DuckDB and pyspark (examples/tier)
@@ -149,7 +149,7 @@ test-analysis: ## read the tier in SeaweedFS with DuckDB and pyspark (examples/t
 
 bench-tier: ## queries and node operations with a tier in SeaweedFS, at 30 ms per request (INTERVAL=10s between messages, DAYS=30)
 	@tools=$$(deploy/tools.sh seaweedfs) && PATH=$$tools:$$PATH BENCH_TIER=$(or $(INTERVAL),10s) BENCH_TIER_DAYS=$(DAYS) $(GO) test -count 1 -p 1 -timeout 90m -v \
-		-run 'CostOfADevicesMonth|TierKeepsNodesLight' ./internal/control/tiering ./e2e
+		-run 'CostOfADevicesMonth|TierKeepsNodesLight' ./internal/features/retention/tiering ./e2e
 
 .PHONY: dr-drill
 dr-drill: ## destroy a cluster under load, restore it from S3 onto new nodes and fail back; prints RTO and RPO (DEVICES=10000)
@@ -158,7 +158,7 @@ dr-drill: ## destroy a cluster under load, restore it from S3 onto new nodes and
 soak: build bin/sluice-mutations ## inject random faults for ten minutes, in one long-running cluster and as separate scenarios (SLUICE_SOAK_SEED, SLUICE_SOAK_DURATION)
 	@seed=$${SLUICE_SOAK_SEED:-$$(date +%s)}; length=$${SLUICE_SOAK_DURATION:-10m}; set -e; \
 	SLUICE_SOAK_DURATION=$$length SLUICE_SOAK_SEED=$$seed $(GO) test -count 1 -timeout 0 -v -run Soak ./e2e; \
-	$(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --seed $$seed --for $$length
+	$(GO) run ./e2e/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --seed $$seed --for $$length
 
 lint: lint-go lint-shell ## gofmt, vet, go mod tidy, golangci-lint, shellcheck, ESLint, tsc, ruff, mypy, actionlint and the manual
 
@@ -233,7 +233,7 @@ bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a loc
 bench-pipeline: $(if $(BINARY),,build) ## cost in TimescaleDB and losses after kill -9, beside Mosquitto with Telegraf and the last release (TIMESCALE=directory of its PostgreSQL programs; DEVICES=10000 RATE=10000 DURATION=90s WINDOW=1m FAULTS=0 ONLY='telegraf|rows')
 	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
 	@tools=$$(deploy/tools.sh mosquitto telegraf-pipeline) && before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && \
-		cd bench/internal/pipeline && PATH=$$tools:$$PATH PIPELINE_TIMESCALE='$(abspath $(TIMESCALE))' PIPELINE_BEFORE="$$before" \
+		cd bench/pipeline && PATH=$$tools:$$PATH PIPELINE_TIMESCALE='$(abspath $(TIMESCALE))' PIPELINE_BEFORE="$$before" \
 		PIPELINE_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' PIPELINE_DEVICES=$(or $(DEVICES),10000) PIPELINE_RATE=$(or $(RATE),10000) \
 		PIPELINE_DURATION=$(or $(DURATION),90s) PIPELINE_WINDOW=$(or $(WINDOW),1m) PIPELINE_FAULTS=$(or $(FAULTS),1) \
 		$(GO) test -count 1 -timeout 0 -v -run 'TestPipelines/($(ONLY))'
@@ -244,7 +244,7 @@ bench-layout: ## CPU, WAL, disk and read times of TimescaleDB's layouts, beside 
 	@TEST_DATABASE_URL='$(DATABASE)' LAYOUT_DEVICES=$(DEVICES) $(GO) test -run '^$$' -bench 'LayoutOf$(ONLY)' -benchtime 1x -timeout 0 ./store/postgres
 
 bench-connections: ## 500,000 clients on one node over an in-memory listener, without sockets; needs 4 GiB of memory (CLIENTS=100000)
-	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./node
+	$(GO) test -run '^$$' -bench InMemoryConnections -benchtime $(or $(CLIENTS),500000)x -timeout 30m ./internal/node
 
 bench-console: bench-tools ## measure console page size and load time with a million devices; needs 3 GiB of memory per node (ARGS='--nodes 1')
 	bin/sluice-bench console $(ARGS)

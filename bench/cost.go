@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // Cost is what all nodes of a cluster have spent in a span of time.

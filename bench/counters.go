@@ -3,7 +3,7 @@ package bench
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // Counters are totals over all nodes.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 	"github.com/sluice-iot/sluice/bench/report"
 )
 

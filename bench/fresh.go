@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // Setup is what every scenario needs for its nodes. It and the scenarios are flags of sluice bench and sluice-bench.

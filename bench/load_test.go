@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 )
 
 // Both kinds of load are given no acknowledgement, and then lose their connection.

@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // SecureCluster starts a cluster whose nodes also have a TLS listener with a self-signed certificate. It returns these addresses

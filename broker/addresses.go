@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // Address is an ordinary topic of a mailbox. A subscriber that only watches, such as a logger or a bridge, must not fetch from

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/broker/pubsub"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 func TestConnectsInProgressAreBounded(t *testing.T) {

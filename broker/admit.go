@@ -3,7 +3,7 @@ package broker
 import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/internal/protocol/usage"
+	"github.com/sluice-iot/sluice/broker/usage"
 )
 
 // enqueue puts p behind the earlier publishes of its connection, and submits it at once if it may be admitted.

@@ -28,7 +28,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/broker/pubsub"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

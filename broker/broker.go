@@ -15,9 +15,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sluice-iot/sluice/broker/poll"
+	"github.com/sluice-iot/sluice/broker/usage"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/lib/workqueue"
-	"github.com/sluice-iot/sluice/internal/protocol/usage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // Connection is what a node knows of a client that is connected to it, beside its session.

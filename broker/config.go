@@ -8,10 +8,10 @@ import (
 	"net"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/protocol/restraint"
-	"github.com/sluice-iot/sluice/internal/protocol/tap"
-	"github.com/sluice-iot/sluice/trace"
+	"github.com/sluice-iot/sluice/broker/restraint"
+	"github.com/sluice-iot/sluice/broker/tap"
+	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/trace"
 )
 
 // Config is everything an operator can change about a node's broker. The zero

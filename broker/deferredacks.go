@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/broker/pubsub"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // acknowledge removes a delivered message from its durable queue. Further deliveries do not wait for that, but the message

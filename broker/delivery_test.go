@@ -7,11 +7,11 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	"github.com/sluice-iot/sluice/shard/device/quarantine"
+	"github.com/sluice-iot/sluice/shard/trace"
 	"github.com/sluice-iot/sluice/telemetry"
-	"github.com/sluice-iot/sluice/trace"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // mappedSite is a broker on which everybody may publish below site/, but store only their own readings.

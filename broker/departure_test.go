@@ -9,9 +9,9 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/internal/protocol/restraint"
+	"github.com/sluice-iot/sluice/broker/pubsub"
+	"github.com/sluice-iot/sluice/broker/restraint"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
-	"github.com/sluice-iot/sluice/pubsub"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // earlyAfter is how long a CONNECT that needs nothing of its shard waits for it: longer

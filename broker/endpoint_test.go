@@ -20,9 +20,9 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	proxyproto "github.com/pires/go-proxyproto"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // authority signs the certificates of a test's broker and clients.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 func TestLargeAndSmallMessagesArriveWholeAndInOrder(t *testing.T) {

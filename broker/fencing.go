@@ -9,9 +9,9 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/broker/pubsub"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
-	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/rpc"
 )
 

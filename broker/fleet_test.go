@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/pubsub"
+	"github.com/sluice-iot/sluice/broker/pubsub"
 )
 
 // alone is the cluster of a single node.

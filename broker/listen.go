@@ -14,7 +14,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/trace"
+	"github.com/sluice-iot/sluice/shard/trace"
 )
 
 // accept serves the connections of l until it is closed.

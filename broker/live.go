@@ -6,10 +6,10 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/precedence"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // live is the session of a connected client, as far as its node needs it: its

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // Mailboxes has messages that are not published, but wait somewhere until a connection with a subscription to them fetches

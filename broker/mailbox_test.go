@@ -8,7 +8,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // postman has the mailbox $box/a. Whenever somebody subscribes or it rings, it sends one letter, and passes the receipts on.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 var codeNoMemory = packets.Code{Code: packets.ErrQuotaExceeded.Code, Reason: device.ErrNoMemory.Error()}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // TestWhoReadsSlowlyGetsEverything publishes far more than may wait for a subscriber, and faster

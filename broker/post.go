@@ -14,11 +14,11 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/broker/tap"
+	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
-	"github.com/sluice-iot/sluice/internal/protocol/tap"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

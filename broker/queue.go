@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // fetchBelow is how few messages may wait here before more are fetched.

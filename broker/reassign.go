@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/sluice-iot/sluice/device/session"
+import "github.com/sluice-iot/sluice/shard/device/session"
 
 // reassign returns a message to its group, if it has one. No session's lock may be held.
 func (b *Broker) reassign(m *session.Message, group string) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/internal/protocol/restraint"
+	"github.com/sluice-iot/sluice/broker/restraint"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/btree"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // sessions is the node's table of connected clients. The gates serialise what

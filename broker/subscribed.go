@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // Subscription is one that a client has got just now.

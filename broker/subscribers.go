@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // subscriber is one subscription of a session.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // TestAGroupIsServedWhileItsMembersComeAndGo: a member changes its subscriptions under its own lock, which

@@ -9,8 +9,8 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 func TestFiguresGoOnWhileSomebodyHasSubscribed(t *testing.T) {

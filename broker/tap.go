@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/sluice-iot/sluice/internal/protocol/tap"
+	"github.com/sluice-iot/sluice/broker/tap"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -7,11 +7,11 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
+	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/trace"
 	"github.com/sluice-iot/sluice/telemetry"
-	"github.com/sluice-iot/sluice/trace"
 )
 
 // traceParent is the user property by which a client makes a publish part of its trace (W3C Trace Context); "" if there is none.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/auth/policy"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

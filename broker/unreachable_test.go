@@ -6,7 +6,7 @@ import (
 
 	"github.com/mochi-mqtt/server/v2/packets"
 
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 var unreachable = []session.Unreachable{{Shard: 0, For: 2 * time.Second}} // the cluster of a single node has one

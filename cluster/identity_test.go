@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/gossiptest"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/testing/gossiptest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

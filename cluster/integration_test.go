@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/detector"
 	"github.com/sluice-iot/sluice/cluster/gossip"
@@ -25,7 +24,8 @@ import (
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/placement"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
+	"github.com/sluice-iot/sluice/cluster/snapfile"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/wal"
 )

@@ -32,7 +32,7 @@ ci-release:
 	@bench/release.sh --quick
 
 ci-e2e:
-	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./bench/internal/releasecheck' E2E_SKIP='|$$(E2E_SIMULATED)'
+	@$(MAKE) --no-print-directory test-e2e-extended E2E='./e2e ./e2e/releasecheck' E2E_SKIP='|$$(E2E_SIMULATED)'
 
 ci-shipped: test-model test-timescale-wasm test-chart test-terraform
 

@@ -12,7 +12,7 @@ bench-sleepers-mtls: $(if $(BINARY),,build) stock-tools ## the same with 100,000
 	SLUICE=$(or $(BINARY),$(SLUICE)) KILL_AFTER=130000 BALANCER=1 bench/load.sh examples/fleets/mtls-sleepers.yaml $(SLEEPERS) $(ARGS)
 
 bench-busy: ## the latency of a quiet client beside a backlog and a flood, and the rate of those
-	$(GO) test -run '^$$' -bench QuietBesideBusy -benchtime 3x ./bench/internal/busy
+	$(GO) test -run '^$$' -bench QuietBesideBusy -benchtime 3x ./e2e/busy
 
 bench-wakeups: build bin/nats-server bin/mosquitto ## the peak rate of wake-ups of Sluice, nats-server and mosquitto (SYSTEMS=sluice NODES=9 SHARDS=64 NODE_BINARY=FILE)
 	@echo '1,000 devices at once:' # nats-server refuses their subscriptions on a small machine; try SYSTEMS=nats

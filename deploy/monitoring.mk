@@ -8,7 +8,7 @@ test-monitoring: ## promtool on the rules; every panel and every metric against 
 	@$(call require,apt) $(with_prometheus) $(go_test) -tags deploy -skip Drill ./deploy/test/monitoring
 
 alerts-drill: build bin/sluice-mutations ## verify with a real Prometheus that each fault scenario raises only its own alert (as root; ONLY=F1,F5 SEED=7)
-	@$(with_prometheus) $(GO) run ./bench/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --rules deploy/prometheus/rules.yaml \
+	@$(with_prometheus) $(GO) run ./e2e/faults/cmd/faults --binary $(SLUICE) --wrong bin/sluice-mutations --rules deploy/prometheus/rules.yaml \
 		--light --no-times --no-routes $(if $(ONLY),--only $(ONLY)) --seed $(or $(SEED),1)
 
 runbooks-drill: ## trigger each alert, follow its runbook and verify that it resolves (as root; ONLY=zone-lost)

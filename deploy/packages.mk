@@ -41,7 +41,7 @@ packages-drill: ## .deb and .rpm under systemd, go install, SBOM, scan, and the 
 	@$(call with_podman,debian-root nfpm cyclonedx-gomod govulncheck,-run '$(ONLY)' ./deploy/test/packages)
 
 # These are older than the check.
-UNLINTED := awsiot/inventory/script.sh bench/compare.sh deploy/dev.sh deploy/fuzz.sh
+UNLINTED := cmd/sluice/internal/inventory/script.sh bench/compare.sh deploy/dev.sh deploy/fuzz.sh
 
 lint-shell: ## shellcheck
 	@$(call require,clone) command -v shellcheck >/dev/null || { $(call require,apt) deploy/tools.sh shellcheck >/dev/null; } && \

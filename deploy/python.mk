@@ -6,7 +6,7 @@ lint-python: ## ruff on all Python, mypy on its sources
 	ruff check --no-cache $(wildcard $(shell git ls-files --cached --others --exclude-standard '*.py')) && \
 	ruff format --no-cache --check examples clients && \
 	mypy --config-file examples/pyproject.toml --cache-dir bin/mypy --python-executable "$${tools%%:*}/python" clients/python/src/sluice $(wildcard examples/*/*.py) && \
-	mypy --config-file examples/pyproject.toml --cache-dir bin/mypy-inputs bench/inputs bench/internal/stock bench/internal/migration && \
+	mypy --config-file examples/pyproject.toml --cache-dir bin/mypy-inputs e2e/inputs e2e/stock e2e/migration && \
 	mypy --config-file examples/pyproject.toml --cache-dir bin/mypy-manual --python-executable "$$(deploy/tools.sh mkdocs)/python" deploy/manual
 
 .PHONY: test-remaining-life

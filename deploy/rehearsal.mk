@@ -4,7 +4,7 @@
 rehearsal rehearsal-short rehearsal-capacity: $(if $(BINARY),,build) $(if $(AGENT),,edge)
 
 # $(call rehearse,TEST)
-rehearse = cd bench/internal/rehearsal && CI=1 \
+rehearse = cd e2e/rehearsal && CI=1 \
 	$(foreach name,DEVICES DURATION INTERVAL DATABASE SHARDS BUSY SABOTAGE STEP STEPS PORT,REHEARSAL_$(name)='$($(name))') \
 	REHEARSAL_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' REHEARSAL_AGENT='$(abspath $(or $(AGENT),bin/sluice-edge))' \
 	REHEARSAL_REPORT='$(abspath $(or $(REPORT),bin/$@.html))' $(GO) test -vet=off -count 1 -timeout 0 -run '^$(1)$$$(if $(ONLY),/$(ONLY))'

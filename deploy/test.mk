@@ -18,19 +18,19 @@ TEST_FORMAT := standard-quiet
 go_test = tools=$$(deploy/tools.sh gotestsum) && \
 	$$tools/gotestsum --format $(TEST_FORMAT) --hide-summary skipped --jsonfile $(TEST_LOGS)/$@.json -- $(TEST_FLAGS) -count 1
 
-E2E := ./e2e ./e2e/memorycap ./bench/faults ./bench/model ./bench/internal/releasecheck
+E2E := ./e2e ./e2e/memorycap ./e2e/faults ./e2e/model ./e2e/releasecheck
 # The tests of e2e that make test runs: some on real processes, which need only PostgreSQL, and all that can be simulated.
 E2E_MAIN      = ^($(shell sed -n '/^Test/p' e2e/main-suite.txt | paste -sd '|'))$$
 E2E_SIMULATED = ^($(shell awk -f deploy/test/simulated.awk e2e/*_test.go | paste -sd '|'))$$
 # The slowest packages start first, so that none of them runs alone at the end.
-SLOW := ./store/postgres ./node ./anomaly ./broker ./cluster/mux
+SLOW := ./store/postgres ./internal/node ./anomaly ./broker ./cluster/mux
 # These packages spend their time in simulations and property tests. A second thread only adds wake-ups and idle marking there.
-SERIAL := ./shard ./internal/simcluster ./wal ./shard/machine ./bench/sim ./internal/control/tiering ./internal/simcluster/ageing
+SERIAL := ./shard ./internal/testing/simcluster ./wal ./shard/machine ./e2e/sim ./internal/features/retention/tiering ./internal/testing/simcluster/ageing
 UNIT    = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW) $(SERIAL)))
-RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./pubsub ./ingest ./shard/flush ./broker/poll ./internal/testing/testbin
-RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/services/sites
-RACE += $(addprefix ./store/,parquet archive postgres) ./api $(addprefix ./api/,backend client console)
-RACE += $(addprefix ./internal/alerting/,history notify) $(addprefix ./internal/query/,aggregate export querymem stream promql/engine)
+RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./broker/pubsub ./broker/ingest ./shard/flush ./broker/poll ./internal/testing/testbin
+RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/features/sites
+RACE += $(addprefix ./store/,parquet archive postgres) ./api/client ./internal/server $(addprefix ./internal/server/,backend console)
+RACE += $(addprefix ./internal/features/alerts/,history notify) $(addprefix ./shard/query/,aggregate export querymem stream promql/engine)
 # The tests that make test left to make test-all (testenv.Extended).
 DEFERRED := $(CURDIR)/$(TEST_LOGS)/deferred
 
@@ -126,11 +126,11 @@ test-timescale: ## all tests that use a native TimescaleDB; fails if one is skip
 		-vet=off -parallel 4 -count 1 -timeout 60m -run "$$2" -skip TestWriterProcess $$3 && ! grep '"Action":"skip"' $(TEST_LOGS)/$@-$$1.json; }; status=0; \
 	run store . ./store/postgres || status=1; \
 	run e2e 'OneAnswer|RegroupingKeeps|TieredReadings.*Database|RollingUpgradeDrill/timescaledb' ./e2e || status=1; \
-	run model 'TestSeeds|KnownFaults|MeetAtAChunk' ./bench/model || status=1; \
+	run model 'TestSeeds|KnownFaults|MeetAtAChunk' ./e2e/model || status=1; \
 	exit $$status
 
 test-model:
-	@$(go_test) -parallel 3 -timeout 30m -run TestSeeds ./bench/model
+	@$(go_test) -parallel 3 -timeout 30m -run TestSeeds ./e2e/model
 
 test-jobs: ## interrupt TimescaleDB's scheduled jobs by readers, dumps and a crash; takes up to 8 minutes (TIMESCALE=directory of its PostgreSQL programs; SEED=1)
 	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
@@ -142,8 +142,8 @@ test-deploy: test-kubernetes test-terraform test-compose ## check the Helm chart
 release-check: ## compare new and upgraded clusters and the chart with the previous release (BEFORE=REVISION AFTER=REVISION BINARY=FILE ONLY=new|upgraded|chart VERBOSE=1)
 	@deploy/tools.sh release-check helm >/dev/null
 	@CI=1 RELEASE_BEFORE='$(BEFORE)' RELEASE_AFTER='$(AFTER)' RELEASE_BINARY='$(abspath $(BINARY))' RELEASE_VERBOSE='$(VERBOSE)' \
-		$(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run '/($(ONLY))' ./bench/internal/releasecheck
+		$(GO) test $(TEST_FLAGS) -count 1 -timeout 60m -v -run '/($(ONLY))' ./e2e/releasecheck
 
 test-inputs: $(if $(BINARY),,build edge bin/sluice-mutations) ## run the reported cases in INPUTS, and list right, wrong and not run (ONLY='analytics ops3/05' SKIP=storage JOBS=2 PORT=21000)
-	@DASHBOARD=$(abspath deploy/grafana/dashboards/device.json) python3 -B bench/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \
+	@DASHBOARD=$(abspath deploy/grafana/dashboards/device.json) python3 -B e2e/inputs/run.py --binary '$(or $(BINARY),$(SLUICE))' --inputs '$(or $(INPUTS),../shared/inputs)' --jobs $(JOBS) \
 		$(addprefix --port=,$(PORT)) $(addprefix --skip=,$(SKIP)) $(ONLY)

@@ -148,7 +148,7 @@ for tool in "$@"; do
 	promtool) once promtool unpack_debian prometheus promtool ;; # with a Prometheus; conda-forge has only that
 	nats-server) once nats-server unpack_debian nats-server && path+=("$dir/usr/sbin") ;;
 	mosquitto) from_debian iproute2 libdlt2 libwrap0 && once mosquitto unpack_debian mosquitto && path+=("$dir/usr/sbin") ;;
-	stock) # bench/internal/stock
+	stock) # e2e/stock
 		from_debian python3-paho-mqtt
 		once stock unpack_debian haproxy mosquitto
 		libraries_of haproxy mosquitto

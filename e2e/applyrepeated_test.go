@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 func TestUnchangedGroupFollowsItsDevicesWithoutConfirmation(t *testing.T) {

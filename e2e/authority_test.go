@@ -22,7 +22,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/auth/nodecert"
+	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

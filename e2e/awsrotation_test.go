@@ -12,8 +12,8 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 func TestDeviceRotatesItsCertificateAsAtAWS(t *testing.T) {

@@ -25,12 +25,12 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	backups "github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/otafleet"
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	backups "github.com/sluice-iot/sluice/internal/features/backup"
+	"github.com/sluice-iot/sluice/internal/testing/otafleet"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/compare"
-	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/bench/scenarios"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // The benchmark of an outage counts every row once, and what it reports adds up.

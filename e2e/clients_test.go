@@ -11,8 +11,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

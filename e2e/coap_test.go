@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 func withCoAP(t testing.TB) func(*devcluster.Options) {

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // TestSourcesRefillARestoredCluster restores the earlier of two backups. No message has a timestamp.

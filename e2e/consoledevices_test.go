@@ -14,8 +14,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 const (

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // TestReadingSurvivesItsNode is the example of CONTRIBUTING.md.

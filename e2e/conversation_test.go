@@ -15,8 +15,8 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // Conversations drawn from a seed: clients on all nodes subscribe, publish, leave, and

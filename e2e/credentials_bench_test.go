@@ -15,10 +15,10 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 // fleetOf registers devices with one certificate, and returns a client of the first node.

@@ -20,11 +20,11 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 // TestDevicesAreRegisteredOnAnyNode: what one node is told, the others know at once.

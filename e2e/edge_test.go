@@ -10,9 +10,9 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
 	"github.com/sluice-iot/sluice/internal/protocol/publisher"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 )

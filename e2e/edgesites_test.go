@@ -13,13 +13,13 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/bench/sitesim"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
 	"github.com/sluice-iot/sluice/internal/edge/identity"
+	"github.com/sluice-iot/sluice/internal/features/sites"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
-	"github.com/sluice-iot/sluice/internal/services/sites"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/sitesim"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 func TestDeviceTextIsEscapedInOutputAndCSV(t *testing.T) {

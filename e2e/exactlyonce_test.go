@@ -12,9 +12,9 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // Exactly once, with publisher and subscriber on different nodes, when either leaves

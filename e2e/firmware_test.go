@@ -23,11 +23,11 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/otafleet"
-	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/features/firmware"
+	"github.com/sluice-iot/sluice/internal/testing/otafleet"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

@@ -19,12 +19,12 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/otafleet"
-	"github.com/sluice-iot/sluice/firmware/hawkbit"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/features/firmware/hawkbit"
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/otafleet"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

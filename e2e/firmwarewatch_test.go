@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/otafleet"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/internal/testing/otafleet"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/sluice-iot/sluice/internal/lib/tcp"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // A burst is more than a subscriber can take while it is published: pictures, pieces of firmware.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // pahoUnjudged are tests whose result says nothing about a server; docs/reference/mqtt.md has the reasons.

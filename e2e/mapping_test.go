@@ -10,7 +10,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

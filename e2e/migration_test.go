@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // Faults and load during a migration are actions of the model-based test.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench/million"
-	"github.com/sluice-iot/sluice/bench/pgtest"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 )
 
 // smallMillion runs the benchmark with a small fleet, and requires all checks to pass that do not depend on speed.

@@ -16,12 +16,12 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/sluice-iot/sluice/anomaly/onnx/reference"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/model/onnx/reference"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -53,7 +53,7 @@ func linearONNX(t *testing.T, operator string, weights ...float32) (path string)
 
 // classifierONNX writes a model with five inputs and the classes broken, ok and worn.
 func classifierONNX(t *testing.T) (path string) {
-	cases, err := reference.Read("../internal/model/onnx/testdata/models.zip")
+	cases, err := reference.Read("../anomaly/onnx/testdata/models.zip")
 	i := slices.IndexFunc(cases, func(c reference.Case) bool {
 		return strings.Contains(c.Name, "-classes/") && strings.Contains(c.Name, "strings")
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -29,7 +29,7 @@ type answerInput struct {
 func (in *answerInput) device() string { return "way-" + in.name }
 
 var answerInputs = []answerInput{
-	{"http", []string{"internal/protocol/httpingest", "ingest", "api"}, func(r *answerRig, device string) {
+	{"http", []string{"internal/protocol/httpingest", "broker/ingest", "internal/server"}, func(r *answerRig, device string) {
 		post(r.t, r.node, strings.Join(r.messages(device), "\n"))
 	}},
 	{"export", nil, func(r *answerRig, device string) {
@@ -42,11 +42,11 @@ var answerInputs = []answerInput{
 	{"mqtt", []string{"broker"}, func(r *answerRig, device string) {
 		r.publish("devices/"+device+"/telemetry", r.messages(device))
 	}},
-	{"mapping", []string{"mapping"}, func(r *answerRig, device string) {
+	{"mapping", []string{"telemetry/mapping"}, func(r *answerRig, device string) {
 		r.sluice(`rules: [{topic: "plant/{device}", time: timestamp, all: sensors}]`, "mapping set plant --rules -")
 		r.publish("plant/"+device, r.messages(device))
 	}},
-	{"recording", []string{"importer/mapped.go"}, func(r *answerRig, device string) {
+	{"recording", []string{"internal/features/importer/mapped.go"}, func(r *answerRig, device string) {
 		r.sluice(`rules: [{topic: "recorded/{device}", time: timestamp, all: sensors}]`, "mapping set recorded --rules -")
 		file := "time,topic,payload\n"
 		for i, message := range r.messages(device) {
@@ -59,18 +59,18 @@ var answerInputs = []answerInput{
 		live := len(messages) * 2 / 3
 		post(r.t, r.node, strings.Join(slices.Concat(messages[:2], messages[live:], messages[2:live]), "\n"))
 	}},
-	{"edge", []string{"internal/edge/local", "internal/edge/queue", "internal/services/sites"}, func(r *answerRig, device string) {
+	{"edge", []string{"internal/edge/local", "internal/edge/queue", "internal/features/sites"}, func(r *answerRig, device string) {
 		site := startEdge(r.t, r.cluster, "way", "")
 		site.publish("devices/"+device+"/telemetry", r.messages(device)...)
 		site.await(devedge.Drained)
 	}},
-	{"coap", []string{"internal/services/coap"}, func(r *answerRig, device string) {
+	{"coap", []string{"internal/features/coap"}, func(r *answerRig, device string) {
 		for part := range slices.Chunk(r.messages(device), 48) {
 			url := "coap://" + r.node.CoAP + "/devices/" + device + "/telemetry"
 			wants(r.t, "CoAP", coapPost(r.t, url, "["+strings.Join(part, ",")+"]", "-b", "1024"), "c:2.04")
 		}
 	}},
-	{"kafka", []string{"internal/services/connector"}, (*answerRig).sendThroughKafka},
+	{"kafka", []string{"internal/features/connectors"}, (*answerRig).sendThroughKafka},
 	{"wide", nil, func(r *answerRig, device string) {
 		file := "time"
 		for _, s := range r.sensors {

@@ -21,9 +21,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/dashtest"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/testing/dashtest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
 )
 
 // answerReader is a way out, with one question.
@@ -46,7 +46,7 @@ func isState(s *answerSensor) bool   { return s.kind == sensor.Discrete }
 const partFrom, partTo = 104, 144
 
 var answerReaders = []answerReader{
-	{name: "query increase", code: []string{"internal/query/aggregate"}, applies: isCounter, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "query increase", code: []string{"shard/query/aggregate"}, applies: isCounter, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		got, reason := r.aggregate(device, s, "increase", 0, s.length())
 		return got, s.increase(0, s.length()), reason
 	}},
@@ -68,7 +68,7 @@ var answerReaders = []answerReader{
 		_, sum := s.held()
 		return got, sum * answerStep.Seconds(), reason
 	}},
-	{name: "PromQL increase", code: []string{"internal/query/promql/pushdown"}, applies: isCounter, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "PromQL increase", code: []string{"shard/query/promql/pushdown"}, applies: isCounter, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		got, reason := r.promQL("increase(%s[%s] anchored)", device, s, 0, s.length())
 		return got, s.increase(0, s.length()), reason
 	}},
@@ -85,8 +85,8 @@ var answerReaders = []answerReader{
 		_, sum := s.held()
 		return got, sum, reason
 	}},
-	{name: "rule", code: []string{"internal/alerting/rules/replay.go"}, applies: func(s *answerSensor) bool { return !isState(s) }, needsReadings: true, ask: (*answerRig).askRule},
-	{name: "timeline", code: []string{"api/states.go", "api/statesexpired.go"}, applies: isState, ask: func(r *answerRig, device string, s *answerSensor) (got, _ float64, _ string) {
+	{name: "rule", code: []string{"internal/features/alerts/rules/replay.go"}, applies: func(s *answerSensor) bool { return !isState(s) }, needsReadings: true, ask: (*answerRig).askRule},
+	{name: "timeline", code: []string{"internal/server/states.go", "internal/server/statesexpired.go"}, applies: isState, ask: func(r *answerRig, device string, s *answerSensor) (got, _ float64, _ string) {
 		var list v1.StateIntervalList
 		reason := r.decode("/api/v1/devices/"+device+"/states?sensor="+s.name, &list)
 		for _, in := range list.States {
@@ -102,16 +102,16 @@ var answerReaders = []answerReader{
 	{name: "latest", applies: func(s *answerSensor) bool { return s.holds > 0 }, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		return float64(strings.Count(r.get("/api/v1/latest?devices="+device+"&sensor="+s.name), `"condition":"overdue"`)), 1, ""
 	}},
-	{name: "export", code: []string{"api/export.go", "api/exportscan.go", "internal/query/export"}, applies: isLevel, needsReadings: true, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "export", code: []string{"internal/server/export.go", "internal/server/exportscan.go", "shard/query/export"}, applies: isLevel, needsReadings: true, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		return r.highestOfCSV(r.sluice("", "export", device, "--sensor", s.name, "--include text,bad"), s)
 	}},
-	{name: "readings", code: []string{"api/readings.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "readings", code: []string{"internal/server/readings.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		if r.expired { // it lists what is stored
 			return float64(strings.Count(r.get("/api/v1/devices/"+device+"/readings?format=csv&sensor="+s.name), "\n")), 1, ""
 		}
 		return r.highestOfCSV(r.get("/api/v1/devices/"+device+"/readings?format=csv&include=bad&sensor="+s.name), s)
 	}},
-	{name: "console plot", code: []string{"api/expected.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "console plot", code: []string{"internal/server/expected.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		var plot struct{ Rows [][]v1.Float }
 		reason := r.decode("/devices/"+device+"/series?sensor="+s.name+"&limit=2000&"+r.period(0, s.length()), &plot)
 		got := math.Inf(-1)
@@ -120,7 +120,7 @@ var answerReaders = []answerReader{
 		}
 		return got, s.highest(), reason
 	}},
-	{name: "forecast", code: []string{"api/forecastsource.go"}, applies: func(s *answerSensor) bool { return s.kind == sensor.Measurement }, needsReadings: true,
+	{name: "forecast", code: []string{"internal/server/forecastsource.go"}, applies: func(s *answerSensor) bool { return s.kind == sensor.Measurement }, needsReadings: true,
 		ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 			const afterFault = 47
 			var f v1.Forecast
@@ -159,20 +159,18 @@ var answerReaders = []answerReader{
 
 // answerExempt names the code that needs no row of its own, with the reason.
 var answerExempt = map[string]string{
-	"api/backend/retention.go":                  "counts stored rows",
-	"api/bucketscursor.go":                      "encodes the cursor of query",
-	"internal/alerting/rules/backtestnodata.go": "looks only for the existence of readings",
-	"internal/control/cleanup/silent.go":        "looks only for the existence of readings",
-	"api/backend/ruleseed.go":                   "passes its rows through interpret.Validity",
-	"cmd/sluice/internal/modelcmd/history.go":   "passes its rows through interpret.Validity",
-	"internal/model/scoring/resume.go":          "is given a reader from interpret.Validity",
-	"internal/services/serving":                 "passes its rows through interpret.Validity, and publishes outputs without faults",
-	"internal/query/devicescan":                 "is a source of scans",
-	"internal/storage/scan/scantest":            "is a source of scans",
-	"api/backend":                               "replays messages that have come another way",
-	"internal/edge/fieldbus":                    "publishes JSON to the queue, like the input edge",
-	"internal/edge/monitor":                     "publishes alerts, not readings",
-	"internal/simcluster/compressor.go":         "stamps an audit record",
+	"internal/server/backend/retention.go":             "counts stored rows",
+	"internal/server/bucketscursor.go":                 "encodes the cursor of query",
+	"internal/features/alerts/rules/backtestnodata.go": "looks only for the existence of readings",
+	"internal/features/retention/cleanup/silent.go":    "looks only for the existence of readings",
+	"internal/server/backend/ruleseed.go":              "passes its rows through interpret.Validity",
+	"cmd/sluice/internal/modelcmd/history.go":          "passes its rows through interpret.Validity",
+	"anomaly/scoring/resume.go":                        "is given a reader from interpret.Validity",
+	"internal/features/models":                         "passes its rows through interpret.Validity, and publishes outputs without faults",
+	"shard/query/devicescan":                           "is a source of scans",
+	"internal/server/backend":                          "replays messages that have come another way",
+	"internal/edge/fieldbus":                           "publishes JSON to the queue, like the input edge",
+	"internal/edge/monitor":                            "publishes alerts, not readings",
 }
 
 func TestEachReaderAndInputHasARowInTheAnswerTable(t *testing.T) {
@@ -186,14 +184,17 @@ func TestEachReaderAndInputHasARowInTheAnswerTable(t *testing.T) {
 	reads := regexp.MustCompile(`\b(scan\.Request|scan\.Lookup|store\.Query|store\.Aggregate)\{`)
 	publishes := regexp.MustCompile(`\btelemetry\.Publish\{|\.Stamp\(`)
 	err := fs.WalkDir(os.DirFS(".."), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && (slices.Contains([]string{"bench", "store", "shard", "device", "bin", "testdata", "node_modules"}, path) || path[0] == '.' && path != ".") {
+		if err == nil && entry.IsDir() && (slices.Contains([]string{"bench", "e2e", "internal/dev", "internal/testing", "store", "bin", "testdata", "node_modules"}, path) || path[0] == '.' && path != ".") {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
-		source, err := os.ReadFile(filepath.Join("..", path))
 		dir := filepath.Dir(path)
+		if strings.HasPrefix(path, "shard/") && !strings.HasPrefix(dir, "shard/query/") {
+			return nil
+		}
+		source, err := os.ReadFile(filepath.Join("..", path))
 		covered := func(rows []string) bool {
 			return slices.Contains(rows, path) || slices.Contains(rows, dir) || answerExempt[path]+answerExempt[dir] != ""
 		}

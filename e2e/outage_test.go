@@ -13,10 +13,10 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/ingest/backlog/fill"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/api/v1/fill"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // An outage of the database that fills the log: the backlog is shown, intake is

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // BenchmarkCertificatesIssued measures devices that are registered with a certificate of the cluster, through one node of

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // makeAnalytics leaves rollups, a feed consumer, an acknowledged alert of a rule, a receiver, a silence and a dashboard.

@@ -3,8 +3,8 @@ package e2e
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
 )
 
 // makeEdge leaves a site with a remote configuration, readings and an alert that its agent has raised.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // makePrediction leaves a trained detector, an assigned ONNX model, a forecast rule that fires, and a lasting fault.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // version12Settings ends with a group that makeVersion12 renames.

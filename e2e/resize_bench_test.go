@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // BenchmarkResize is the pause when 24 shards with 100,000 devices of four sensors become 48, and 24 again.

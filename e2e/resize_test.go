@@ -15,18 +15,18 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Shards are split, merged into one and split again under load. Before and after each change the cluster is asked for all
-// that it knows, and then goes on with it. F24 of bench/faults kills nodes meanwhile.
+// that it knows, and then goes on with it. F24 of e2e/faults kills nodes meanwhile.
 func TestShardsAreSplitAndMergedAndNothingElseChanges(t *testing.T) {
 	testcluster.Simulate(t, func(t *testing.T) { splitAndMerge(t, "files") })
 }

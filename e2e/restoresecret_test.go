@@ -3,8 +3,8 @@ package e2e
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 func TestRestoreAsksForTheSecretOfPreSharedKeys(t *testing.T) {

@@ -23,9 +23,9 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // What each kind of client may do while logins are required and policies hold. A new kind has a column here, and a new

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // checkSharedTexts adds dashboards and silences that concern the marked device. checkEveryRoute then looks for their texts everywhere.

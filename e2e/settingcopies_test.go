@@ -3,8 +3,8 @@ package e2e
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/api/backend"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/server/backend"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
 // TestEverySettingAppliesToTheNextMessage changes each kind that shards copy through one node, and at once uses it through another.

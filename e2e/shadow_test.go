@@ -15,10 +15,10 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // shadowHTTP returns status, type of error and body in one text. The header has names and values in turn.
@@ -43,7 +43,7 @@ func shadowHTTP(t *testing.T, n *devcluster.Node, method, path, body string, hea
 	return fmt.Sprintf("HTTP %d %s %s", res.StatusCode, res.Header.Get("X-Amzn-Errortype"), text)
 }
 
-// TestShadows goes through docs/guides/shadows.md on one cluster. F20 of bench/faults kills nodes meanwhile.
+// TestShadows goes through docs/guides/shadows.md on one cluster. F20 of e2e/faults kills nodes meanwhile.
 func TestShadows(t *testing.T) { testcluster.Simulate(t, testShadows) }
 
 func testShadows(t *testing.T) {

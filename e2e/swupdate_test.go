@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

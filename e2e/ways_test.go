@@ -25,8 +25,8 @@ import (
 	proxyproto "github.com/pires/go-proxyproto"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // balancer passes connections on to a port as a load balancer does that leaves TLS to the node. It has the address 127.0.0.2,

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 // machineLoss outlasts the agent's timeouts. TCP retransmits again at about three seconds.

@@ -3,7 +3,7 @@ package shard
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

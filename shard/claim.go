@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -4,14 +4,14 @@ import (
 	"maps"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/hold"
-	"github.com/sluice-iot/sluice/internal/query/keeping"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/hold"
 	"github.com/sluice-iot/sluice/shard/detection"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/health"
+	"github.com/sluice-iot/sluice/shard/device/keeping"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 

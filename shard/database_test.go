@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"

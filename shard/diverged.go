@@ -15,10 +15,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/store/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

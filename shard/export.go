@@ -1,8 +1,8 @@
 package shard
 
 import (
-	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/store/scan"
 )
 
 // exportShard implements export.Shard.

@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/session"
+	"github.com/sluice-iot/sluice/cluster/snapfile"
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/store/lineage"
 )
 
 // fsm is the machine as hashicorp/raft sees it, and raft's log as the machine does.

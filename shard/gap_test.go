@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/postgres"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/shard/device/health"
 )
 
 // healthWatch is what a leader knows of the rules about the health of devices; owned by lead.

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/device/shadow"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // firstClaimTimeout is how long devices wait after a restart of the cluster for a database that could reveal a rollback.
@@ -34,7 +34,7 @@ func (s *Shard) noteLeader() {
 
 // awaitsHold reports whether a component must not serve devices yet, because the shard may be about to begin a hold.
 func (s *Shard) awaitsHold(kind device.Kind) bool {
-	if kind != commands.Kind && kind != jobs.Kind && kind != shadow.Kind && kind != session.Kind {
+	if kind != commandstate.Kind && kind != jobstate.Kind && kind != shadowstate.Kind && kind != session.Kind {
 		return false
 	}
 	if s.hold.rolledBack == nil || s.hold.compared.Load() {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
+	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

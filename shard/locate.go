@@ -3,8 +3,8 @@ package shard
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/rpc"
 )
 

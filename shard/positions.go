@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
+	"github.com/sluice-iot/sluice/store/lineage"
 )
 
 // keyTimeline is the latest timeline that a replica has applied, in the stable store. After a restart Raft may overwrite the

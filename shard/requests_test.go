@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/device/shadow"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/internal/machinetest"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
@@ -26,11 +26,11 @@ func TestManySmallRequestsCallForASnapshot(t *testing.T) {
 		}
 	}
 	apply(requestsMin, session.Request(session.AppendBatch(nil, "", 0, 0, nil))) // batches go by their bytes
-	apply(requestsMin-1, device.Request(shadow.Kind, feature.Management))
+	apply(requestsMin-1, device.Request(shadowstate.Kind, feature.Management))
 	if manyRequests(f.single.Load(), 0) {
 		t.Errorf("due after %d", f.single.Load())
 	}
-	apply(1, device.Request(shadow.Kind, feature.Management))
+	apply(1, device.Request(shadowstate.Kind, feature.Management))
 	if n := f.single.Load(); !manyRequests(n, 1<<20) || manyRequests(n, 100<<20) {
 		t.Errorf("%d requests are worth a snapshot of 1 MiB, and none of 100", n)
 	}

@@ -1,6 +1,6 @@
 package shard
 
-import "github.com/sluice-iot/sluice/device"
+import "github.com/sluice-iot/sluice/shard/device"
 
 // roundRequestPrefix precedes a request of a common round on its way to the leader. It never enters the log.
 const roundRequestPrefix = 0x03

@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/query/export"
-	"github.com/sluice-iot/sluice/internal/query/stream"
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
+	"github.com/sluice-iot/sluice/shard/query/export"
+	"github.com/sluice-iot/sluice/shard/query/stream"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // SubscriberAlarms names, for each shard led here, the fleet-wide subscriber that is closest to losing messages.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/store/lineage"
 )
 
 // timeline returns the timeline of this replica's leadership in a term, and begins it if necessary.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/lib/background"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/internal/machinetest"
 	"github.com/sluice-iot/sluice/shard/machine"
 )

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/lib/atrest"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
 )
 
 // Defaults of Config.

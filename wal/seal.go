@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
+	"github.com/sluice-iot/sluice/internal/lib/atrest"
 )
 
 // Encryption at rest. Every segment life has a data key of its own, drawn at

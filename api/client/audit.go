@@ -13,7 +13,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 // Audit reads the audit log: lines of JSON as they were written, without their ends. A line is valid until the next one.

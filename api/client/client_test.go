@@ -18,10 +18,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/sluice-iot/sluice/api"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/testing/apitest"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -47,7 +47,7 @@ func start(t *testing.T) *node {
 		t.Fatal(err)
 	}
 	n := &node{Cluster: cluster}
-	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{Node: "n0", MessageBytesMax: 1024, Middleware: n.middleware}, cluster.Backend())
+	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{Node: "n0", MessageBytesMax: 1024, Middleware: n.middleware}, cluster.Backend())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +312,7 @@ func TestReadingsWalkAllPages(t *testing.T) {
 			t.Fatalf("pages of %d: %d readings", page, len(got))
 		}
 		for i, p := range want {
-			if got[i] != api.ReadingOf(&p) {
+			if got[i] != server.ReadingOf(&p) {
 				t.Errorf("pages of %d, reading %d: got %+v, want %+v", page, i, got[i], p)
 			}
 		}

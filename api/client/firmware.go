@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/api/v1/manifest"
 )
 
 const firmwarePath = "/api/v1/firmware"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 )
 
 func jobPath(id string) string { return "/api/v1/jobs/" + url.PathEscape(id) }

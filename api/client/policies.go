@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // Policies lists the documents that say what MQTT clients may do, without their text.

@@ -8,7 +8,7 @@ import (
 	"net/url"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 )
 
 const rolloutsPath = firmwarePath + "/rollouts"

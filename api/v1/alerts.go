@@ -1,7 +1,7 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/internal/alerting/alertapi"
+	"github.com/sluice-iot/sluice/api/v1/alertapi"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 

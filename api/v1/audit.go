@@ -1,7 +1,7 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // Limits of the routes of commands.

@@ -2,5 +2,5 @@
 //
 // The server (package api) and the client (package api/client) share these types. Struct tags are the source of the
 // OpenAPI document. The package has no state and must not import server code, so that clients stay small.
-// Jobs are declared in jobs/jobspec, firmware in firmware/manifest and rollouts in firmware/rolloutspec.
+// Jobs are declared in api/v1/jobspec, firmware in api/v1/manifest and rollouts in api/v1/rolloutspec.
 package v1

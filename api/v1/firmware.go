@@ -1,8 +1,8 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/firmware/manifest"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/manifest"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 )
 
 type (

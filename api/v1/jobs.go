@@ -1,7 +1,7 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/sluice-iot/sluice/ingest/backlog/fill"
+	"github.com/sluice-iot/sluice/api/v1/fill"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

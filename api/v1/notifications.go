@@ -1,6 +1,6 @@
 package v1
 
-import "github.com/sluice-iot/sluice/internal/alerting/alertapi"
+import "github.com/sluice-iot/sluice/api/v1/alertapi"
 
 // The types of receivers.
 const (

@@ -3,9 +3,9 @@ package v1
 import (
 	"errors"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/lib/apitype"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
+	"github.com/sluice-iot/sluice/api/v1/reply"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // Errors a Backend returns, wrapped with what it was doing; everything else is

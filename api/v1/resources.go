@@ -8,7 +8,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/ingest/backlog/fill"
+	"github.com/sluice-iot/sluice/api/v1/fill"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

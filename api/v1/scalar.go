@@ -3,7 +3,7 @@ package v1
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/lib/apitype"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 )
 
 // Time is microseconds since the Unix epoch. In JSON it is RFC 3339 in UTC with exactly six digits:

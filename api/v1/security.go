@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // Security answers GET /api/v1/security.

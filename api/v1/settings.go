@@ -3,7 +3,7 @@ package v1
 import (
 	"encoding/json"
 
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // SettingKind describes a kind of setting that can be applied and exported.

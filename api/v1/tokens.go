@@ -1,7 +1,7 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/auth"
+	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // TokenRequest is the body of POST /api/v1/tokens.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/patterns"
+	"github.com/sluice-iot/sluice/bench/patterns"
 )
 
 // patternLoads have the client counts of the Open MQTT Benchmark Suite's basic set.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // system is a System that can be started, with its files in dir. On return it takes publishes.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
 )
 
 // zoneRTTMax stays well below the timeouts of both systems.

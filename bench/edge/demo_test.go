@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/devedge"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )

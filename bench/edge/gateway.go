@@ -13,8 +13,8 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devedge"
-	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/dev/devedge"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
 )
 
 // gateway is an agent or a mosquitto bridge, with its devices and its uplink.

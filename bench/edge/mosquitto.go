@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/nodecert"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/internal/child"
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
+	"github.com/sluice-iot/sluice/internal/auth/nodecert"
+	"github.com/sluice-iot/sluice/internal/dev/child"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // The queue is in memory, and neither it nor the window is limited, which is mosquitto's fastest setting. The default window

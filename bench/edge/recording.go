@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 )
 
 // rowsMax limits the part of a file that is replayed.

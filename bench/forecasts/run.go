@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/model/forecast"
+	"github.com/sluice-iot/sluice/anomaly/forecast"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 )
 
 const (

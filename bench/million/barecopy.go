@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/internal/usage"
+	"github.com/sluice-iot/sluice/bench/usage"
 )
 
 // BareCopy is the baseline of a run with a database: more readings of the same fleet, copied into the same table in the order

@@ -19,8 +19,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/internal/usage"
-	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/bench/usage"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 )
 
 // TestDatabaseCost is make bench-database. The previous release, the default mode and the batch window store the same fleet in

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 )
 
 // link is an MQTT connection, with or without TLS.

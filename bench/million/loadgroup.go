@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 )
 
 // loadWindow is the number of publishes that a connected client has in flight at most.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
-	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 // logins registers the clients of one generator and connects them. Their secrets exist only in its memory.

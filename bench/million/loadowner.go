@@ -15,7 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 )
 
 // owner recognizes the objects of a load test by marks that are stored with them: a note on each credential, an attribute

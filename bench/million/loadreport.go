@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 	"github.com/sluice-iot/sluice/bench/report"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 )
 
 // LoadResult is the result of one generator, or of several after MergeLoad.

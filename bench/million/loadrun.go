@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 )
 
 // loadTest is one generator's run against an existing cluster.

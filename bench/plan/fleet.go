@@ -3,7 +3,7 @@ package plan
 import (
 	"math"
 
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 )
 
 const byLoad = "make bench-plan"

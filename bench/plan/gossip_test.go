@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/cluster/gossip"
+	"github.com/sluice-iot/sluice/internal/testing/simnet"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/sluice-iot/sluice/bench/internal/fleetfile"
+	"github.com/sluice-iot/sluice/bench/fleetfile"
 	"github.com/sluice-iot/sluice/cluster/placement"
 )
 

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/internal/browser"
-	"github.com/sluice-iot/sluice/bench/internal/usage"
-	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/bench/usage"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
+	"github.com/sluice-iot/sluice/internal/testing/browser"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
 )
 
 const day = 24 * time.Hour

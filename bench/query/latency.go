@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/internal/browser"
-	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/internal/testing/browser"
 )
 
 const openDashboards = 10

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 

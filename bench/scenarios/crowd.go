@@ -14,7 +14,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 )
 
 // crowd is many MQTT 5 clients that connect and then have nothing to say.

@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
-	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/jobs"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // JobsConfig of a job for a fleet.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
 )
 
 // agent does the jobs of some devices over one connection of MQTT 5, one request at a time, as a gateway does.

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/internal/mqtt"
+	"github.com/sluice-iot/sluice/bench/mqtt"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // The tests of this file are make bench-rounds.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/bench/report"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // TraceConfig of the scenario that measures what tracing costs.

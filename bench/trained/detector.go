@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/model/baseline"
+	"github.com/sluice-iot/sluice/anomaly/baseline"
 )
 
 // A detector judges the last of the rows.

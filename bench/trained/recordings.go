@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/model/baseline"
+	"github.com/sluice-iot/sluice/anomaly/baseline"
 )
 
 // Recording is a detector's result on a real recording with several sensors.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/gossiptest"
 	"github.com/sluice-iot/sluice/cluster/gossip"
+	"github.com/sluice-iot/sluice/internal/testing/gossiptest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

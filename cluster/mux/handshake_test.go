@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // firstEvent subscribes and returns a channel with the events of one kind.

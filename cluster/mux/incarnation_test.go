@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
+	"github.com/sluice-iot/sluice/cluster/serverid"
 )
 
 // everyRequest sends each kind of raft's messages to an incarnation of a peer's

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
 )
 
 var (

@@ -19,9 +19,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/sluice-iot/sluice/bench/simnet"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
+	"github.com/sluice-iot/sluice/cluster/snapfile"
+	"github.com/sluice-iot/sluice/internal/testing/simnet"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
+	"github.com/sluice-iot/sluice/cluster/snapfile"
+	"github.com/sluice-iot/sluice/internal/lib/atrest"
 )
 
 // keyringOf has one key, made of a name. Every node of the harness has its own, so snapshots travel between different keys.

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
 )
 
 // AppendEntriesMax is how many entries one message to a follower has at most.

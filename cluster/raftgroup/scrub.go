@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/snapfile"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 )
 
 // The snapshot of an idle group stays on the disk for months, until the next start or a follower far

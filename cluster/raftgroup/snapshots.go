@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/snapfile"
+	"github.com/sluice-iot/sluice/internal/lib/atrest"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
 )
 
 // SnapshotsKept is how many snapshots of a group stay on the disk: one that is corrupt, or not

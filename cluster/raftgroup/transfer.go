@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
+	"github.com/sluice-iot/sluice/cluster/serverid"
 )
 
 const (

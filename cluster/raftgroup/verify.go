@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/internal/lib/mutate"
-	"github.com/sluice-iot/sluice/internal/storage/serverid"
 )
 
 // verifier gathers those who want to know whether this replica still leads, so that one round to

@@ -5,9 +5,9 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/testing/apitest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -23,7 +23,7 @@ func TestAlertsAreListedWithTheirReadings(t *testing.T) {
 	} {
 		cluster.AddAnomaly(v1.EventOpened, a)
 	}
-	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{}, cluster.Backend())
+	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, cluster.Backend())
 	if err != nil {
 		t.Fatal(err)
 	}

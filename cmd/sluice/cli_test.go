@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/node"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	"github.com/sluice-iot/sluice/node"
 )
 
 // asSluice makes the test binary behave as sluice: exit codes and streams are

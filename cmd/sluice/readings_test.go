@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/bench/apitest"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/testing/apitest"
 )
 
 // serveStates points commands at a device with states and bad values.
@@ -20,7 +20,7 @@ func serveStates(t *testing.T) {
 	cluster.InsertSeries("d", "hvac", 1e6, false, "heat", false, "cool")
 	cluster.InsertSeries("d", "status", 1e6, "RUN", "RUN", "=\x1b[2J", "RUN")
 	cluster.InsertSeries("d", "flow", 1e6, 2.5, apitest.Bad(-999))
-	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{}, cluster.Backend())
+	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, cluster.Backend())
 	if err != nil {
 		t.Fatal(err)
 	}

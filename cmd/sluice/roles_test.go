@@ -16,14 +16,14 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/sluice-iot/sluice/api"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth"
-	"github.com/sluice-iot/sluice/auth/httpauth"
-	"github.com/sluice-iot/sluice/bench/apitest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/testing/apitest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -136,7 +136,7 @@ func (g *rolesAsked) Scope(*http.Request) *auth.Scope { return nil }
 func (g *rolesAsked) Prepare(r *http.Request, _ int64) *http.Request { return r }
 
 // brokerless names no MQTT address, so that commands that publish end before they connect to one.
-type brokerless struct{ api.Cluster }
+type brokerless struct{ server.Cluster }
 
 func (b brokerless) Status(ctx context.Context) (v1.Status, error) {
 	st, err := b.Cluster.Status(ctx)
@@ -158,7 +158,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	guard := &rolesAsked{}
 	parts := cluster.Everything()
 	parts.Guard, parts.Cluster = guard, brokerless{parts.Cluster}
-	srv, err := api.New(slog.New(slog.DiscardHandler), nil, api.Config{}, parts)
+	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, parts)
 	if err != nil {
 		t.Fatal(err)
 	}

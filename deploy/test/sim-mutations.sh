@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Removes each of the broker's safeguards in turn (package mutate), and fails unless the simulation notices.
 set -euo pipefail
-cd "$(dirname "$0")/../../internal/simcluster"
+cd "$(dirname "$0")/../../internal/testing/simcluster"
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 go test -vet=off -tags mutations -c -o "$dir/simulation" .

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

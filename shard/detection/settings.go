@@ -15,9 +15,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/model/peers"
+	"github.com/sluice-iot/sluice/anomaly/peers"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 )
 
 // Kind and Document are where the cluster keeps the settings.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 func withRanges(alarms float64, names ...string) *Settings {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/machine"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/blocktest"
-	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/internal/testing/blocktest"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
 	"github.com/sluice-iot/sluice/telemetry"

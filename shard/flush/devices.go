@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

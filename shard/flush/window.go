@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
-	"github.com/sluice-iot/sluice/internal/storage/window"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/window"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

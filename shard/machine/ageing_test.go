@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/device/lifecycle"
+	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -146,7 +146,7 @@ func TestSilentSeriesMakeRoomInAFullDevice(t *testing.T) {
 
 func TestDeletedJobCallsForASnapshotAndReplayKeepsNoNotices(t *testing.T) {
 	r := newRig(t)
-	plan := &jobs.Plan{Number: 1, Define: &jobs.Definition{ID: "a", Document: "{}"}, Control: jobs.Control{Revision: 1}}
+	plan := &jobstate.Plan{Number: 1, Define: &jobstate.Definition{ID: "a", Document: "{}"}, Control: jobstate.Control{Revision: 1}}
 	for i := range 8000 {
 		plan.Define.Targets.IDs = append(plan.Define.Targets.IDs, fmt.Sprintf("d%04d", i))
 	}
@@ -160,11 +160,11 @@ func TestDeletedJobCallsForASnapshotAndReplayKeepsNoNotices(t *testing.T) {
 		return notices
 	}
 	follow(true)
-	plan.Control = jobs.Control{Revision: 2, Granted: 8000}
+	plan.Control = jobstate.Control{Revision: 2, Granted: 8000}
 	if notices := follow(true); notices != 0 || r.Shrunk() {
 		t.Errorf("the replay has left %d notices; shrunk: %v", notices, r.Shrunk())
 	}
-	plan.Control = jobs.Control{Revision: 3, Stop: jobs.Delete}
+	plan.Control = jobstate.Control{Revision: 3, Stop: jobstate.Delete}
 	if notices := follow(false); notices == 0 || !r.Shrunk() {
 		t.Errorf("the deletion has brought %d notices; shrunk: %v", notices, r.Shrunk())
 	}

@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/internal/alerting/history"
+	"github.com/sluice-iot/sluice/internal/features/alerts/history"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/device/shadow"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -126,8 +126,8 @@ func (m *Machine) MarkUnflushed() {
 func (m *Machine) EndCommands(now int64) (ended int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c, _ := m.component(commands.Kind) // every shard has it
-	return c.(*commands.State).EndRestored(now)
+	c, _ := m.component(commandstate.Kind) // every shard has it
+	return c.(*commandstate.State).EndRestored(now)
 }
 
 // SwitchedAt is the index at which the shard last switched to another number of shards; 0 if it never has.
@@ -166,7 +166,7 @@ func (e *MisplacedError) Error() string {
 }
 
 // keyedKinds are the components whose keys are all in the shard that their hash names. Others keep records of devices that have left.
-var keyedKinds = []device.Kind{Devices, credentials.Kind, session.Kind, shadow.Kind, commands.Kind, lifecycle.Kind}
+var keyedKinds = []device.Kind{Devices, credentials.Kind, session.Kind, shadowstate.Kind, commandstate.Kind, lifecycle.Kind}
 
 // CheckPlacement returns a *MisplacedError unless all devices, clients and retained messages hash to this one of count shards.
 func (m *Machine) CheckPlacement(count uint32) error {

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // budgetKind is the number of the component that replicates the device.Budget.

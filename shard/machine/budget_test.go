@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -113,10 +113,10 @@ func TestExhaustedBudgetRefusesRequests(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, device.ErrNoMemory)
 		}
 	}
-	for i, want := range [][]commands.Outcome{{commands.Created, commands.NoMemory}, {commands.NoMemory, commands.NoMemory}} {
-		spec := &commands.Spec{ID: fmt.Sprint("c", i), Name: "stop"}
-		response, _ := r.request(commands.Send(spec, time.Minute, []string{"known", "new"})).([]byte)
-		if got, _, err := commands.ReadSent(response); !slices.Equal(got, want) {
+	for i, want := range [][]commandstate.Outcome{{commandstate.Created, commandstate.NoMemory}, {commandstate.NoMemory, commandstate.NoMemory}} {
+		spec := &commandstate.Spec{ID: fmt.Sprint("c", i), Name: "stop"}
+		response, _ := r.request(commandstate.Send(spec, time.Minute, []string{"known", "new"})).([]byte)
+		if got, _, err := commandstate.ReadSent(response); !slices.Equal(got, want) {
 			t.Errorf("command %d: outcomes %v, want %v: %v", i, got, want, err)
 		}
 	}

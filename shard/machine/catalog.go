@@ -5,11 +5,11 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/lifecycle"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/query/aggregate"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/query/aggregate"
+	"github.com/sluice-iot/sluice/store/scan"
 )
 
 // Catalog describes the shard's devices to package aggregate.

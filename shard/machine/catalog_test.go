@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/attributes"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

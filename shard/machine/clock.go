@@ -1,8 +1,8 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // Times of receipt and the shard's own clock only grow. If the clock of a node was ahead for a

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -1,35 +1,35 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/audit/chain"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/device/feed"
-	"github.com/sluice-iot/sluice/device/firmware/actions"
-	"github.com/sluice-iot/sluice/device/firmware/watch"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/device/jobs/catalog"
-	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/device/session"
-	"github.com/sluice-iot/sluice/device/shadow"
-	"github.com/sluice-iot/sluice/device/states"
-	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/device/tombstones"
-	"github.com/sluice-iot/sluice/internal/alerting/alertlog"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/hold"
+	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/apply/ownership"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/internal/features/firmware/state/actions"
+	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
+	"github.com/sluice-iot/sluice/internal/features/hold"
+	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
+	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
-	"github.com/sluice-iot/sluice/internal/ownership"
-	"github.com/sluice-iot/sluice/internal/query/departed"
-	"github.com/sluice-iot/sluice/internal/query/keeping"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/departed"
+	"github.com/sluice-iot/sluice/shard/device/feed"
+	"github.com/sluice-iot/sluice/shard/device/health"
+	"github.com/sluice-iot/sluice/shard/device/keeping"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device/quarantine"
+	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
+	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/device/states"
+	"github.com/sluice-iot/sluice/shard/device/targets"
+	"github.com/sluice-iot/sluice/shard/device/tombstones"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -48,13 +48,13 @@ type state struct {
 	readings    *readings.State
 	sessions    *session.Component
 	credentials *credentials.Accounts
-	shadows     *shadow.State
+	shadows     *shadowstate.State
 	lifecycle   *lifecycle.State
 	health      *health.State
 	rules       *rules.State
 	sensors     *sensor.State
 	fleet       *targets.Fleet
-	jobs        *jobs.State
+	jobs        *jobstate.State
 	handover    *handover
 	timelines   *timelines
 	feed        *feed.State
@@ -80,9 +80,9 @@ func newState(cfg *Config) *state {
 	s.credentials = credentials.New(func(at device.At, id string) { s.forget(at, id, false) })
 	s.sessions.Admit, s.readings.Barred, s.credentials.Left = s.credentials.Admit, s.credentials.Deleted, s.sessions.Clear
 	s.newFleet()
-	s.jobs = jobs.New(s.fleet, s.notify)
-	s.shadows = shadow.New(cfg.Dir, s.notify)
-	queues := commands.New(recipients{s}, s.notify)
+	s.jobs = jobstate.New(s.fleet, s.notify)
+	s.shadows = shadowstate.New(cfg.Dir, s.notify)
+	queues := commandstate.New(recipients{s}, s.notify)
 	shared := &s.devices.Budget
 	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
 	records := catalog.New(s.notify)
@@ -112,10 +112,10 @@ func newState(cfg *Config) *state {
 		{session.Kind, "sessions", 1, s.sessions},
 		{credentials.Kind, "credentials", 1, s.credentials},
 		{chain.Kind, "audit", 1, chain.New()},
-		{jobs.Kind, "jobs", 1, s.jobs},
+		{jobstate.Kind, "jobs", 1, s.jobs},
 		{catalog.Kind, "job catalog", 1, records},
-		{commands.Kind, "commands", 1, queues},
-		{shadow.Kind, "shadows", 1, s.shadows},
+		{commandstate.Kind, "commands", 1, queues},
+		{shadowstate.Kind, "shadows", 1, s.shadows},
 		{watch.Kind, "rollouts", 1, rollouts},
 		{actions.Kind, "hawkbit", 1, actions.New()},
 		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},

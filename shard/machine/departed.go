@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/query/aggregate"
-	"github.com/sluice-iot/sluice/internal/query/departed"
-	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/departed"
+	"github.com/sluice-iot/sluice/shard/device/filter"
+	"github.com/sluice-iot/sluice/shard/query/aggregate"
+	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device/health"
+	"github.com/sluice-iot/sluice/shard/device/health"
 )
 
 // DeviceOrder sorts devices by a health field. Devices without a value come last, and ties are in ascending order of ID.

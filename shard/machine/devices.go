@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/query/interpret"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
+	"github.com/sluice-iot/sluice/shard/query/interpret"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -76,7 +76,7 @@ type DeviceQuery struct {
 	IDs   []string `json:",omitempty"`
 	After string
 	Limit int
-	Where string // see package device/filter; "" is all
+	Where string // see package shard/device/filter; "" is all
 	Now   int64  // microseconds, what times before now in Where refer to
 	Tell  Tell
 	// Registered asks for those, too, that have nothing but credentials. A Where that looks at the state does so as well.

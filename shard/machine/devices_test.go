@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/filter"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

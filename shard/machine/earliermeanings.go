@@ -3,10 +3,10 @@ package machine
 import (
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/meaning"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // This file has the meanings that a shard inherits from levels below feature.Minimum. See package meaning.

@@ -3,8 +3,8 @@ package machine
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/feed"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
+	"github.com/sluice-iot/sluice/shard/device/feed"
+	"github.com/sluice-iot/sluice/store/lineage"
 )
 
 // Feed is what a reader of the feed needs to know of the state at one entry.

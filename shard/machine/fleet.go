@@ -1,12 +1,12 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/health"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

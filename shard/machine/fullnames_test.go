@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
-	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
+	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/influx"
 	"github.com/sluice-iot/sluice/telemetry/remotewrite"

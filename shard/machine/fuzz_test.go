@@ -6,10 +6,10 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/quarantine"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

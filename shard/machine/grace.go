@@ -1,6 +1,6 @@
 package machine
 
-import "github.com/sluice-iot/sluice/device"
+import "github.com/sluice-iot/sluice/shard/device"
 
 // regrouped is called when a device gets other groups, or none because it is deleted without its data.
 func (s *state) regrouped(at device.At, dev uint32, from, to string) {

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/internal/query/keeping"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/keeping"
 )
 
 func (s *ruleSite) formerGroups() (groups string) {

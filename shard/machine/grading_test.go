@@ -3,9 +3,9 @@ package machine
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 )
 
 func TestCriticalAnomalyWaitsForAnOperatorFromLevel21(t *testing.T) {

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/device/targets"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/health"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -1,11 +1,11 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/internal/hold"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/internal/features/hold"
 )
 
-func (s *state) newHold(commands *commands.State) {
+func (s *state) newHold(commands *commandstate.State) {
 	s.hold = hold.New(hold.Deps{
 		Commands: commands, Jobs: s.jobs, Sessions: s.sessions, Shadows: s.shadows, Rules: s.rules,
 		IsDevice: func(id string) bool { return s.fleet.Vitals(id).Known },

@@ -3,10 +3,10 @@ package machine
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // idleStep is the number of devices that one request examines: about a millisecond.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -227,7 +227,7 @@ func TestTargetIsReplicated(t *testing.T) {
 
 // Forty devices of a model that jump together are a handful of anomalies and one of
 // the model, which ends when no more of them follow; a device of another model is an
-// anomaly of its own. The shard knows no alert groups yet (see device/anomalies).
+// anomaly of its own. The shard knows no alert groups yet (see shard/device/anomalies).
 func TestDevicesOfAModelThatJumpTogetherAreOneAnomaly(t *testing.T) {
 	r := newRigAt(t, 0)
 	const devices = 40

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/states"
-	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/states"
+	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 )
 
 // fullNamesKind is the number of the component with the full names of shortened sensors. It takes no requests.

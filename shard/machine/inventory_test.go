@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
+	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/quarantine"
-	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/quarantine"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 // marksAhead is the number of bytes that a MarkReader reads beyond a block. A typical block has 1 KiB of marks.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 func TestMarkReaderReturnsTheMarksOfAnyBlockInGrowingFiles(t *testing.T) {

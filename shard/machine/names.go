@@ -3,9 +3,9 @@ package machine
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 // unusedNamesMin is the number of unused sensor and attribute names that justifies a pass over all series.

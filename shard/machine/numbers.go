@@ -3,8 +3,8 @@ package machine
 import (
 	"errors"
 
-	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 // RowNumbers is a set of rows of a range of the log. Rows are numbered from 0 in the order of the log, without

@@ -3,7 +3,7 @@ package machine
 import (
 	"fmt"
 
-	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 // parkAbove is how many bytes of pending blocks and their marks a restore keeps

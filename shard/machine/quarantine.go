@@ -1,6 +1,6 @@
 package machine
 
-import "github.com/sluice-iot/sluice/device/quarantine"
+import "github.com/sluice-iot/sluice/shard/device/quarantine"
 
 // QuarantineNearlyFull reports whether the quarantine drops messages, or soon will.
 func (m *Machine) QuarantineNearlyFull() bool {

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/quarantine"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device/quarantine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

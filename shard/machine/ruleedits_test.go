@@ -7,10 +7,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/ownership"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/apply/ownership"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -36,8 +36,8 @@ func TestRenamedRuleKeepsItsState(t *testing.T) {
 		if a := s.of(s.id).ruleAlerts()[0]; a.ID != opened.ID || a.AckedBy != "ann" || a.Rule != names[len(names)-1] || a.EndReason != "" {
 			t.Errorf("after the names %v, the alert is %+v", names, a)
 		}
-		answer, _ := s.of(s.id).Query(commands.Kind, (&commands.Selection{Device: s.id, Limit: 10}).Question())
-		list, _ := commands.ReadCommands(answer)
+		answer, _ := s.of(s.id).Query(commandstate.Kind, (&commandstate.Selection{Device: s.id, Limit: 10}).Question())
+		list, _ := commandstate.ReadCommands(answer)
 		for _, c := range list {
 			ids = append(ids, c.ID)
 		}

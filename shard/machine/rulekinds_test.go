@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/device/shadow"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -41,7 +41,7 @@ func (s *ruleSite) attribute(key, value string) {
 func (s *ruleSite) desire(state string) {
 	p := s.of(s.id)
 	for _, m := range []*Machine{p.Machine, p.twin} {
-		if err := m.shadows.SetDesired(m.at(), s.id, &shadow.Desired{State: []byte(state), BytesMax: 1000}); err != nil {
+		if err := m.shadows.SetDesired(m.at(), s.id, &shadowstate.Desired{State: []byte(state), BytesMax: 1000}); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -74,8 +74,8 @@ func (s *ruleSite) expectGap(want rules.Reason) {
 }
 
 func (r *rig) commandIDs(id string) (ids []string) {
-	answer, _ := r.Query(commands.Kind, (&commands.Selection{Device: id, Limit: 1000}).Question())
-	list, _ := commands.ReadCommands(answer)
+	answer, _ := r.Query(commandstate.Kind, (&commandstate.Selection{Device: id, Limit: 1000}).Question())
+	list, _ := commandstate.ReadCommands(answer)
 	for _, c := range list {
 		ids = append(ids, c.ID)
 	}

@@ -3,15 +3,15 @@ package machine
 import (
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/device/shadow"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/filter"
 )
 
 // newRules makes the component that evaluates rules on readings.
-func (s *state) newRules(commands *commands.State) {
+func (s *state) newRules(commands *commandstate.State) {
 	x := &subject{s: s}
 	s.rules = rules.New(rules.Deps{
 		Devices: s.devices, Attributes: s.attributes, Texts: s.readings.States, Anomalies: s.anomalies, Commands: commands, Shadows: s.shadows,
@@ -36,7 +36,7 @@ func (s *state) newRules(commands *commands.State) {
 
 func (s *state) shadowValue(id, key string) (string, bool) {
 	name, path := filter.SplitShadowKey(key)
-	return s.shadows.Value(shadow.ID{Thing: id, Name: name}, path)
+	return s.shadows.Value(shadowstate.ID{Thing: id, Name: name}, path)
 }
 
 // Rules returns the rules on readings that the shard has.

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/attributes"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/lifecycle"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/query/devicescan"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -127,8 +127,8 @@ func (s *ruleSite) expect(want ...string) {
 func (s *ruleSite) expectSent(wantCommands, wantEvents string) {
 	s.t.Helper()
 	p := s.of(s.id)
-	answer, _ := p.Query(commands.Kind, (&commands.Selection{Device: s.id, Limit: 1000}).Question())
-	list, err := commands.ReadCommands(answer)
+	answer, _ := p.Query(commandstate.Kind, (&commandstate.Selection{Device: s.id, Limit: 1000}).Question())
+	list, err := commandstate.ReadCommands(answer)
 	var names, events []string
 	for _, c := range list {
 		names = append(names, c.Name)
@@ -155,7 +155,7 @@ func (r *rig) ruleStatus() (status map[string]rules.Status) {
 func freezerRule() rules.Spec {
 	return rules.Spec{
 		Condition: "t > -15", Clear: "t < -17", For: 10 * time.Minute,
-		OnOpen: &rules.Action{Command: "cool", Timeout: commands.TimeoutMax}, OnClear: &rules.Action{Command: "rest", Timeout: commands.TimeoutMax},
+		OnOpen: &rules.Action{Command: "cool", Timeout: commandstate.TimeoutMax}, OnClear: &rules.Action{Command: "rest", Timeout: commandstate.TimeoutMax},
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
@@ -81,8 +81,8 @@ func TestEarlierRuleActsOnlyOnItsExactInputs(t *testing.T) {
 }
 
 func (r *rig) commandNames(id string) (names []string) {
-	answer, _ := r.Query(commands.Kind, (&commands.Selection{Device: id, Limit: 1000}).Question())
-	list, err := commands.ReadCommands(answer)
+	answer, _ := r.Query(commandstate.Kind, (&commandstate.Selection{Device: id, Limit: 1000}).Question())
+	list, err := commandstate.ReadCommands(answer)
 	if err != nil {
 		r.tb.Fatal(err)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 )
 
 func TestQuotedLiteralsMatchConvertedReadings(t *testing.T) {

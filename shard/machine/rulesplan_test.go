@@ -3,8 +3,8 @@ package machine
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

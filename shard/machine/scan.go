@@ -3,8 +3,8 @@ package machine
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

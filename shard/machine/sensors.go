@@ -1,11 +1,11 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/query/interpret"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
+	"github.com/sluice-iot/sluice/shard/query/interpret"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

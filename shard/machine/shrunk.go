@@ -1,6 +1,6 @@
 package machine
 
-import "github.com/sluice-iot/sluice/device"
+import "github.com/sluice-iot/sluice/shard/device"
 
 // A restart loads the last snapshot and replays the log, so it needs the memory of the largest state since that snapshot. After
 // an operator has freed a full node, only a new snapshot makes the next start fit.

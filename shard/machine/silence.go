@@ -1,8 +1,8 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/lifecycle"
 )
 
 // silent reports whether an active device is silent, see anomalies.State.Silent.

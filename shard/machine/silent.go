@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,9 +6,9 @@ import (
 	"io"
 	"math"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // A snapshot is: magic, then, compressed, sections of length and bytes: a head, the parts of the

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/storage/atrest"
+	"github.com/sluice-iot/sluice/internal/lib/atrest"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 )
 
 // marksMax bounds the marks a shard keeps in memory (8 bytes each): half a

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/store/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

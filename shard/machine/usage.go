@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/states"
 )
 
 // deletionBytes is the memory of the record of a device that was deleted with its data.

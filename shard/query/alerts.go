@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/alerting/history"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/internal/features/alerts/history"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/query/stream"
+	"github.com/sluice-iot/sluice/shard/query/stream"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

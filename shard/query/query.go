@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
-	"github.com/sluice-iot/sluice/internal/storage/window"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/alertquery"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/tier"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

@@ -10,10 +10,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/tombstones"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/query/stream"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
+	"github.com/sluice-iot/sluice/shard/device/tombstones"
+	"github.com/sluice-iot/sluice/shard/query/stream"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/tier"
 )
 
 // catalog returns that of a database, which is empty without a tier.

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/window"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )

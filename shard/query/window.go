@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/window"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cluster"
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

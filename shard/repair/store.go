@@ -9,10 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/store/parquet"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -3,7 +3,7 @@ package route
 import (
 	"context"
 
-	"github.com/sluice-iot/sluice/internal/query/stream"
+	"github.com/sluice-iot/sluice/shard/query/stream"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )

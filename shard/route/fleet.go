@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/sluice-iot/sluice/device/attributes"
+	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/query/promql/pushdown"
+	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/detection"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/tombstones"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/device/tombstones"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

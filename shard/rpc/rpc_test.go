@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/sluice-iot/sluice/bench/blocktest"
-	"github.com/sluice-iot/sluice/device"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/internal/testing/blocktest"
+	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/store"
 )
 

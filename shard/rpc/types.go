@@ -3,8 +3,8 @@ package rpc
 import (
 	"time"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/store/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/feed"
+	"github.com/sluice-iot/sluice/shard/device/feed"
 )
 
 const (

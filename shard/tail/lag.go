@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/feed"
-	"github.com/sluice-iot/sluice/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/feed"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry/block"

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery/alerttest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/store/alertquery"
+	"github.com/sluice-iot/sluice/store/alertquery/alerttest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

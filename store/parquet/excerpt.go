@@ -5,8 +5,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
 )
 
 // Extracting a flush decodes its whole file. The feed therefore reads a large object through excerpts of consecutive flushes,

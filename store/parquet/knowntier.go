@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/lib/lru"
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
+	"github.com/sluice-iot/sluice/store/tier"
 )
 
 const (

@@ -11,11 +11,11 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/shard/query/devicescan"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/scan/scantest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

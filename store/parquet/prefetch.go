@@ -10,9 +10,9 @@ import (
 
 	"github.com/parquet-go/parquet-go/format"
 
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
+	"github.com/sluice-iot/sluice/store/tier"
 )
 
 // A request takes as long as reading megabytes. Objects are therefore fetched in whole row groups, many at a time.

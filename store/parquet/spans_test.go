@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/sluice-iot/sluice/internal/lib/background"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

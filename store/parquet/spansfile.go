@@ -13,8 +13,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

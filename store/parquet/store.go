@@ -18,9 +18,9 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/lru"
 	"github.com/sluice-iot/sluice/internal/lib/reuse"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

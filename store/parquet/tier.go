@@ -7,9 +7,9 @@ import (
 	"io"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/storage/rangecache"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/rangecache"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

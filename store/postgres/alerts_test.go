@@ -3,8 +3,8 @@ package postgres
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
-	"github.com/sluice-iot/sluice/internal/storage/alertquery/alerttest"
+	"github.com/sluice-iot/sluice/store/alertquery"
+	"github.com/sluice-iot/sluice/store/alertquery/alerttest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

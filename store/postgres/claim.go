@@ -11,14 +11,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/lineage"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // A watermark is an index of one particular log. A leader therefore claims its shard before it writes: it compares
 // its history with the one in the database and records its timeline as the owner. Every later transaction checks the owner.
-// internal/storage/lineage/DESIGN.md has the reasons.
+// store/lineage/DESIGN.md has the reasons.
 
 // Keys of notes in flush_watermarks, which come out of the same backup as the rows that they describe.
 const (

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/lineage"
 )
 
 func TestFencedWriteOfAFormerLeaderIsNoOutage(t *testing.T) {

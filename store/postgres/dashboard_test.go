@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/dashtest"
+	"github.com/sluice-iot/sluice/internal/testing/dashtest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

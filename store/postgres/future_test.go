@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/alertquery"
+	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

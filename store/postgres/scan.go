@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/scan"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,10 +6,10 @@ import (
 	"math"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/query/devicescan"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/scan/scantest"
+	"github.com/sluice-iot/sluice/shard/query/devicescan"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/scan/scantest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
+	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -16,7 +16,7 @@ import (
 )
 
 // A transfer fills an empty database with the flushes of the embedded store. Each transaction also moves the shard's
-// watermarks, so the cluster can later continue from them. See internal/services/migration/DESIGN.md.
+// watermarks, so the cluster can later continue from them. See internal/features/migration/DESIGN.md.
 
 const (
 	// laneTransfer is the key, for each shard, of a note in flush_watermarks whose column lineage has the Transferred.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/internal/storage/window"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

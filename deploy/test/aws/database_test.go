@@ -15,8 +15,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // database is PostgreSQL as RDS has it: TLS only, and a master user who is no superuser. nil: the environment has none.

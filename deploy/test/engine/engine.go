@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 

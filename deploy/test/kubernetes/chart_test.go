@@ -12,7 +12,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	version "github.com/sluice-iot/sluice/internal/lib/release"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 )
 
 func render(values string) (string, error) {

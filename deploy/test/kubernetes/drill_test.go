@@ -13,8 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/pgtest"
-	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 // TestFiles has the embedded store, the Secret that the Job makes, and the zone from the Node. It begins with the

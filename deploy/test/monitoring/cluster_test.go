@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/promtest"
-	"github.com/sluice-iot/sluice/bench/simulate"
-	"github.com/sluice-iot/sluice/bench/tlstest"
-	"github.com/sluice-iot/sluice/internal/testcluster"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
+	"github.com/sluice-iot/sluice/internal/testing/promtest"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
+	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 const (

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/promtest"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/testing/promtest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 

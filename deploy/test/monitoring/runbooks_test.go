@@ -19,11 +19,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/faults/disk"
-	"github.com/sluice-iot/sluice/bench/faults/zones"
-	"github.com/sluice-iot/sluice/bench/pgtest"
+	"github.com/sluice-iot/sluice/e2e/faults/disk"
+	"github.com/sluice-iot/sluice/e2e/faults/zones"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/testbin"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/wal"

@@ -6,5 +6,5 @@ export default [
 	js.configs.recommended,
 	{rules: {'eqeqeq': 'error', 'no-var': 'error'}},
 	{files: ['**/*.mjs'], languageOptions: {globals: globals.node}},
-	{files: ['api/console/**', 'e2e/testdata/console/**'], languageOptions: {globals: globals.browser}},
+	{files: ['internal/server/console/**', 'e2e/testdata/console/**'], languageOptions: {globals: globals.browser}},
 ];

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/storage/lineage"
-	"github.com/sluice-iot/sluice/internal/storage/scan"
-	"github.com/sluice-iot/sluice/internal/storage/tier"
-	"github.com/sluice-iot/sluice/internal/storage/window"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/store/lineage"
+	"github.com/sluice-iot/sluice/store/scan"
+	"github.com/sluice-iot/sluice/store/tier"
+	"github.com/sluice-iot/sluice/store/window"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

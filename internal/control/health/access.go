@@ -1,9 +1,9 @@
 package health
 
 import (
-	"github.com/sluice-iot/sluice/auth/policy"
-	limits "github.com/sluice-iot/sluice/internal/control/access"
-	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	limits "github.com/sluice-iot/sluice/internal/features/identity/access"
+	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 )
 
 // access tells that clients may do everything, and how that ends.

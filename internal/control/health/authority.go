@@ -1,7 +1,7 @@
 package health
 
 import (
-	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/auth/authority"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )

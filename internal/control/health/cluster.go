@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sluice-iot/sluice/api/v1/fill"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/device/credentials"
-	"github.com/sluice-iot/sluice/ingest/backlog/fill"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/device/credentials"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 // expiring tells of devices that will soon have nothing to log in with. Each node knows those of the shards that it leads.

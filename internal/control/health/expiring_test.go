@@ -3,7 +3,7 @@ package health
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 func TestDevicesThatDoNotRenewAreOneAlarm(t *testing.T) {

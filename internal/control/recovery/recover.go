@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/internal/control/retention"
+	"github.com/sluice-iot/sluice/internal/features/retention"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"

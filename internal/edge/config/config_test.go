@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 const sample = `# Köln

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // loadMappings fills MappingTexts. A file's mapping is named after the file, without the extension.

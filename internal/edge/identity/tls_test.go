@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/auth/authority"
 )
 
 // newServer returns a certificate for the host "cluster" that is valid for a day. Its chain ends with its CA.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/authority"
+	"github.com/sluice-iot/sluice/internal/auth/authority"
 )
 
 func TestRotationReplacesOnlyTheClustersCA(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/internal/auth/slowdown"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 

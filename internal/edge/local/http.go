@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/api/v1/reply"
+	"github.com/sluice-iot/sluice/internal/auth/slowdown"
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/slowdown"
+	"github.com/sluice-iot/sluice/internal/auth/slowdown"
 	"github.com/sluice-iot/sluice/internal/edge"
 	"github.com/sluice-iot/sluice/internal/edge/relay"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // Deps are the fixed dependencies of a Server.

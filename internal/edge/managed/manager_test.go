@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/edge/config"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // Settings is everything that configures the agent.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/relay"
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 func newClient(t *testing.T, config string, args ...any) (*Client, *fieldbustest.Intake) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 func TestWritesPymodbus(t *testing.T) {

@@ -1,9 +1,9 @@
 package monitor
 
 import (
-	"github.com/sluice-iot/sluice/device/readings"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
 )
 
 // leapMax is the largest credible step of a device's clock that the agent's clock cannot confirm, in microseconds.

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 )
 
 func (h *host) configure(cfg Config, a edgeproto.Analytics) {

@@ -3,9 +3,9 @@ package monitor
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/device"
-	"github.com/sluice-iot/sluice/device/states"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/states"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

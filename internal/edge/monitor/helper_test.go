@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/anomaly/baseline"
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/model/baseline"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/telemetry"
 )

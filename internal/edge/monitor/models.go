@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/device/anomalies"
-	"github.com/sluice-iot/sluice/device/readings"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )

@@ -3,7 +3,7 @@ package monitor
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 )
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/relay"
+	"github.com/sluice-iot/sluice/internal/dev/relay"
 	"github.com/sluice-iot/sluice/internal/edge"
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 // plant is the test server. It advertises a host name that does not exist.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 // notify passes values of the sensor d/a to a client without a connection.

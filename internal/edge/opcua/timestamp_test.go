@@ -9,7 +9,7 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 func TestChangesKeepTheirOrderWithAFaultyClock(t *testing.T) {

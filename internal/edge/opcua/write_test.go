@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/edge/fieldbus"
-	"github.com/sluice-iot/sluice/internal/edge/fieldbus/fieldbustest"
+	"github.com/sluice-iot/sluice/internal/testing/fieldbustest"
 )
 
 func TestWritesAVariableWithoutAValue(t *testing.T) {

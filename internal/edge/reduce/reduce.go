@@ -8,8 +8,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/sluice-iot/sluice/device/filter"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
+	"github.com/sluice-iot/sluice/shard/device/filter"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // nextJobToken identifies the responses to the relay's own requests.

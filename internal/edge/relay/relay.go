@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // requestsMax limits the concurrent subscription requests.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/sluice-iot/sluice/device/session"
 	"github.com/sluice-iot/sluice/internal/edge"
+	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 const (

@@ -61,7 +61,7 @@ func TestOneKeyForOneThing(t *testing.T) {
 					t.Errorf("%s: the %s key %q is %q everywhere else", files.Position(n.Pos()), where, key, want)
 				}
 				// The logger of a node has these. A second one would hide it in JSON.
-				if where == "log" && (key == KeyNode || key == KeyZone) && filepath.Dir(path) != "../../../node" {
+				if where == "log" && (key == KeyNode || key == KeyZone) && filepath.Dir(path) != "../../../internal/node" {
 					t.Errorf("%s: %q is of the node that speaks: use member or peer for another one", files.Position(n.Pos()), key)
 				}
 			}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 func TestCertificatesBetweenOwnerAndAuthorityAreFollowed(t *testing.T) {

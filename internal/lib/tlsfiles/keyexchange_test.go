@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 func TestOldDevicesGetInWhereTheyAreLet(t *testing.T) {

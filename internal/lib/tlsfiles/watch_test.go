@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/bench/tlstest"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
+	"github.com/sluice-iot/sluice/internal/testing/tlstest"
 )
 
 func TestCertificateWarnsUntilItIsRenewed(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 )
 
 const (

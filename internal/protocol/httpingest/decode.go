@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 )
 
 // zstdWindowBytesMax bounds what one compressed request makes us allocate; 8 MiB

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/telemetry/influx"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/telemetry/influx"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 )
 
 // params holds the query of a request and its faults, which are reported together.

@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/telemetry/remotewrite"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/internal/protocol/devicetag"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/telemetry"
+	"github.com/sluice-iot/sluice/telemetry/devicetag"
 )
 
 // Config holds the limits of a Server. All limits are required.

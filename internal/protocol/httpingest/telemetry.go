@@ -13,8 +13,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sluice-iot/sluice/api/v1/reply"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
-	"github.com/sluice-iot/sluice/internal/protocol/httpingest/reply"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

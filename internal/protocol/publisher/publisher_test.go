@@ -18,8 +18,8 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"go.uber.org/goleak"
 
-	"github.com/sluice-iot/sluice/bench/brokertest"
 	"github.com/sluice-iot/sluice/broker"
+	"github.com/sluice-iot/sluice/internal/testing/brokertest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

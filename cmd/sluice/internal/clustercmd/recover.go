@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

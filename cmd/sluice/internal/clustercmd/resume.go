@@ -10,7 +10,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/hold"
+	"github.com/sluice-iot/sluice/internal/features/hold"
 )
 
 // heldShown is how many messages and shadows the table has.

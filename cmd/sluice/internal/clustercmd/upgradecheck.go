@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/api/upgrade"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/upgradecheck"
+	"github.com/sluice-iot/sluice/internal/control/upgrade"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 

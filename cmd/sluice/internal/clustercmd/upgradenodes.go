@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/api/upgrade"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/internal/control/upgrade"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 

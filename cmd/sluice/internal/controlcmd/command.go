@@ -17,9 +17,9 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/device/commands"
-	"github.com/sluice-iot/sluice/device/targets"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/internal/lib/bom"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // CommandCmd is the command "sluice command".
@@ -147,12 +147,12 @@ func readPayload(file string) ([]byte, error) {
 		}
 		defer in.Close()
 	}
-	b, err := io.ReadAll(io.LimitReader(in, commands.PayloadBytesMax+1))
+	b, err := io.ReadAll(io.LimitReader(in, commandstate.PayloadBytesMax+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read the payload: %w", err)
-	case len(b) > commands.PayloadBytesMax:
-		return nil, fmt.Errorf("the payload exceeds the limit of %d bytes: send a download URL instead", commands.PayloadBytesMax)
+	case len(b) > commandstate.PayloadBytesMax:
+		return nil, fmt.Errorf("the payload exceeds the limit of %d bytes: send a download URL instead", commandstate.PayloadBytesMax)
 	}
 	return b, nil
 }
@@ -195,13 +195,13 @@ func (w *commandWait) one(c *v1.Command) (err error) {
 		err = printCommand(output.Stdout, c)
 	}
 	switch {
-	case err != nil || w.Wait <= 0 || c.Status == commands.Succeeded.String():
+	case err != nil || w.Wait <= 0 || c.Status == commandstate.Succeeded.String():
 		return err
-	case c.Ended && c.Status == commands.Delivered.String():
+	case c.Ended && c.Status == commandstate.Delivered.String():
 		return nil
 	case c.Ended:
 		return fmt.Errorf("the command ended with status %s", c.Status)
-	case c.Status == commands.Waiting.String():
+	case c.Status == commandstate.Waiting.String():
 		return fmt.Errorf("the device did not receive the command within %v; it stays queued until %s, unless you run sluice command cancel %s %s", w.Wait, c.Deadline, c.Device, c.ID)
 	}
 	return fmt.Errorf("the command is %s and has no result after %v; check its status with sluice command show %s %s", c.Status, w.Wait, c.Device, c.ID)
@@ -214,8 +214,8 @@ func (w *commandWait) all(ctx context.Context, cl *client.Client, f *v1.FleetCom
 	} else {
 		err = printFleetCommand(ctx, cl, f)
 	}
-	done := f.Statuses[commands.Succeeded.String()]
-	delivered := f.Open == 0 && done+f.Statuses[commands.Delivered.String()] == f.Devices
+	done := f.Statuses[commandstate.Succeeded.String()]
+	delivered := f.Open == 0 && done+f.Statuses[commandstate.Delivered.String()] == f.Devices
 	if err == nil && w.Wait > 0 && done < f.Devices && !delivered {
 		return fmt.Errorf("%d of %d devices succeeded; see sluice command list --id %s", done, f.Devices, f.ID)
 	}
@@ -311,7 +311,7 @@ func (c *commandCancelCmd) Run(ctx context.Context) error {
 		if err == nil {
 			err = show.all(ctx, cl, &fleet, fleet)
 		}
-		if late := fleet.Devices - fleet.Statuses[commands.Canceled.String()]; err == nil && late > 0 {
+		if late := fleet.Devices - fleet.Statuses[commandstate.Canceled.String()]; err == nil && late > 0 {
 			err = fmt.Errorf("not canceled on %d of %d devices: the command had already been sent or had ended", late, fleet.Devices)
 		}
 		return err

@@ -14,7 +14,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/commands"
+	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 )
 
 var commandColumns = []listing.Column[v1.Command]{
@@ -102,7 +102,7 @@ func printFleetCommand(ctx context.Context, cl *client.Client, f *v1.FleetComman
 		})
 	}
 	var counts []string
-	for status := range commands.Status(commands.Statuses) {
+	for status := range commandstate.Status(commandstate.Statuses) {
 		if n := f.Statuses[status.String()]; n > 0 {
 			counts = append(counts, fmt.Sprintf("%d %s", n, status))
 		}

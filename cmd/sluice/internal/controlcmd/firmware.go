@@ -16,12 +16,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/manifest"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/firmware"
-	"github.com/sluice-iot/sluice/firmware/manifest"
+	"github.com/sluice-iot/sluice/internal/features/firmware"
 )
 
 // FirmwareCmd is the command "sluice firmware".

@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/firmware"
+	"github.com/sluice-iot/sluice/internal/features/firmware"
 )
 
 type firmwareKeyCmd struct {

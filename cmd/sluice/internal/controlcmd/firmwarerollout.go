@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/firmware/cohort"
-	"github.com/sluice-iot/sluice/device/targets"
-	"github.com/sluice-iot/sluice/firmware/rolloutspec"
+	"github.com/sluice-iot/sluice/internal/features/firmware/state/cohort"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 type rolloutCmd struct {

@@ -14,14 +14,14 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	executions "github.com/sluice-iot/sluice/device/jobs"
-	"github.com/sluice-iot/sluice/device/targets"
+	"github.com/sluice-iot/sluice/internal/features/jobs"
+	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/jobs"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // JobCmd is the command "sluice job".
@@ -170,7 +170,7 @@ func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobspec
 // countsText names the statuses that some device has.
 func countsText(p *jobspec.Progress) string {
 	var parts []string
-	for s := executions.Waiting; s <= executions.Removed; s++ {
+	for s := jobstate.Waiting; s <= jobstate.Removed; s++ {
 		if n := *p.Of(s); n > 0 {
 			parts = append(parts, output.Count(n)+" "+strings.ReplaceAll(strings.ToLower(s.String()), "_", " "))
 		}

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/jobs"
-	"github.com/sluice-iot/sluice/jobs/jobspec"
 )
 
 type jobCreateCmd struct {

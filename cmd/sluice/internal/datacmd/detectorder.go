@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/storage/extsort"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
+	"github.com/sluice-iot/sluice/internal/lib/extsort"
 )
 
 // reorder scores the rows of a file in the order of their times, and prints them in that of the file.

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/anomaly/peers"
 	"github.com/sluice-iot/sluice/anomaly/plot"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/model/peers"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/anomalies"
 )
 
 // parseRanges reads NAME=LO:HI, by the name of the sensor. A name may hold an =.

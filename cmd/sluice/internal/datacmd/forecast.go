@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/anomaly/forecast"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/model/forecast"
 )
 
 // ForecastCmd is the command "sluice forecast".

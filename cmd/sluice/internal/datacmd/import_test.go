@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clitest"
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 )
 
 func TestSummaries(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/importer"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/internal/features/importer"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // useMappings gives an import the mappings and series of the cluster, also for a dry run.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
-	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // MappingCmd is the command "sluice mapping".

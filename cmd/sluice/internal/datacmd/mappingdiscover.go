@@ -15,8 +15,8 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/mapping"
-	"github.com/sluice-iot/sluice/mapping/discovery"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
+	"github.com/sluice-iot/sluice/telemetry/mapping/discovery"
 )
 
 type mappingDiscoverCmd struct {

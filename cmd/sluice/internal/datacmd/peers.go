@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/anomaly/peers"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
-	"github.com/sluice-iot/sluice/internal/model/peers"
 )
 
 // PeersCmd is the command "sluice peers".

@@ -19,9 +19,9 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/filter"
-	"github.com/sluice-iot/sluice/internal/query/interpret"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
+	"github.com/sluice-iot/sluice/shard/query/interpret"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -9,10 +9,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/sluice-iot/sluice/bench/simulate"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
 )
 
 // SimulateCmd is the command "sluice simulate".

@@ -9,9 +9,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/awsiot/inventory"
-	"github.com/sluice-iot/sluice/internal/control/identity/devices"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/inventory"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

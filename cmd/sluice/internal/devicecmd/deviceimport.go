@@ -18,7 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/userfile"
-	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 	"github.com/sluice-iot/sluice/internal/lib/passhash"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 )

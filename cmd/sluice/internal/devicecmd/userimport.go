@@ -12,7 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/userfile"
-	"github.com/sluice-iot/sluice/device/credentials"
+	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
 // userFlags apply to the users of Mosquitto and EMQX.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 )
 
 const seriesUnknown = "warning: the series of devices cannot be read through --api, so typed value columns are stored under " +

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 )
 
 // NotVerified qualifies the counts of a run with --broker or --no-verify.

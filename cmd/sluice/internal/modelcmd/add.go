@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
 )
 
 // specFlags connect an ONNX model to sensors.

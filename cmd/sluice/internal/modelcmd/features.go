@@ -5,10 +5,10 @@ import (
 	"encoding/csv"
 	"math"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
 )
 
 type featuresCmd struct {

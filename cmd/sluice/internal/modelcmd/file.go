@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/importreport"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
-	"github.com/sluice-iot/sluice/datafile"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 	"github.com/sluice-iot/sluice/store"
 )
 

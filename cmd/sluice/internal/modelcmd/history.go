@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/query/interpret"
+	"github.com/sluice-iot/sluice/shard/query/interpret"
 	"github.com/sluice-iot/sluice/store"
 )
 

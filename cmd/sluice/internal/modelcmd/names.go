@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/model/scoring"
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 )
 
 // restoreNames returns the features of a model whose inputs skl2onnx may have renamed.

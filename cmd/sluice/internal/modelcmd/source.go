@@ -8,10 +8,10 @@ import (
 	"math"
 	"time"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
 	"github.com/sluice-iot/sluice/store"
 )
 

@@ -9,12 +9,12 @@ import (
 	"os"
 	"slices"
 
+	"github.com/sluice-iot/sluice/anomaly/baseline"
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/model/baseline"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/services/serving"
+	"github.com/sluice-iot/sluice/internal/features/models"
 )
 
 type trainCmd struct {
@@ -32,7 +32,7 @@ func (trainCmd) Help() string {
 
 // Run implements kong.
 func (c *trainCmd) Run(ctx context.Context) error {
-	if err := serving.CheckName(c.Name); err != nil {
+	if err := models.CheckName(c.Name); err != nil {
 		return fmt.Errorf("%w; the name comes first: sluice model train NAME [FILE]", err)
 	}
 	var set trainingSet

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/internal/model/scoring"
-	"github.com/sluice-iot/sluice/internal/services/serving"
+	"github.com/sluice-iot/sluice/internal/features/models"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -71,7 +71,7 @@ func (c *tryCmd) Run(ctx context.Context) error {
 // fetch returns the model's name and file, with the spec that the flags override.
 func (c *tryCmd) fetch(ctx context.Context) (name string, file []byte, spec scoring.Spec, err error) {
 	name, _, _ = strings.Cut(c.Model, "@")
-	if spec = c.spec(); serving.CheckName(name) != nil {
+	if spec = c.spec(); models.CheckName(name) != nil {
 		file, err = readModelFile(c.Model)
 		return strings.TrimSuffix(filepath.Base(c.Model), filepath.Ext(c.Model)), file, spec, err
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/query/interpret"
-	"github.com/sluice-iot/sluice/internal/query/sensor"
+	"github.com/sluice-iot/sluice/shard/device/sensor"
+	"github.com/sluice-iot/sluice/shard/query/interpret"
 )
 
 // loadValidity evaluates the declarations of the inputs, so that training has the same rows as serving.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/alerting/notify"
+	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
 )
 
 func TestEveryTypeOfReceiverHasACommand(t *testing.T) {

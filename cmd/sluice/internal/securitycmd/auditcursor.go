@@ -15,9 +15,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/features/audit"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 )
 

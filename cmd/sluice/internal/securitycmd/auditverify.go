@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 type auditVerifyCmd struct {

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 	"github.com/sluice-iot/sluice/internal/control/endpoint"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/datafile"
+	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
 )
 
 func TestDevicesWithInvalidIDsAreNotMerged(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 )
 
 // ConfigCmd is the command "sluice config".

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/upgrade"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/control/upgrade"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // DevCmd is the command "sluice dev".

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/bench/devcluster"
-	"github.com/sluice-iot/sluice/bench/simulate"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
+	"github.com/sluice-iot/sluice/internal/dev/simulate"
 )
 
 var demoSites = []string{"Berlin", "Lisbon", "Oslo", "Turin"}

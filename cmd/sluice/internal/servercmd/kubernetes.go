@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
-	"github.com/sluice-iot/sluice/deploy/pod"
+	"github.com/sluice-iot/sluice/cmd/sluice/internal/pod"
 )
 
 // KubernetesCmd is the command "sluice kubernetes".

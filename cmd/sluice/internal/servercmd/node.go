@@ -8,13 +8,13 @@ import (
 	"os"
 	"strings"
 
-	"github.com/sluice-iot/sluice/auth/nodecert"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/buildinfo"
+	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 	"github.com/sluice-iot/sluice/internal/lib/capacity"
 	"github.com/sluice-iot/sluice/internal/lib/collector"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 )
 
 // joinToken reads the token of a machine that is to become a node, nil if there is none. It is never an argument: other

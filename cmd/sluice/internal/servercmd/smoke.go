@@ -13,9 +13,9 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/bench/devcluster"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
+	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 )
 
 // SmokeCmd is the command "sluice smoke-test".

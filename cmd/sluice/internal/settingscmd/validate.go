@@ -9,7 +9,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/filter"
 )
 
 type validateCmd struct {

@@ -7,19 +7,19 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/api"
-	"github.com/sluice-iot/sluice/api/backend"
-	"github.com/sluice-iot/sluice/auth/policy"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/alerting/notify"
-	"github.com/sluice-iot/sluice/internal/control/identity/people"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
+	"github.com/sluice-iot/sluice/internal/features/connectors"
+	"github.com/sluice-iot/sluice/internal/features/identity/people"
+	"github.com/sluice-iot/sluice/internal/features/peers"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
-	"github.com/sluice-iot/sluice/internal/services/comparing"
-	"github.com/sluice-iot/sluice/internal/services/connector"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard/detection"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 // fixedState is a meta group whose state never changes.
@@ -32,7 +32,7 @@ func (fixedState) IsLeader() bool             { return false }
 func (fixedState) Leader() string             { return "" }
 
 // newValidator runs the checks of a node on an empty cluster of this release, which has only the named policies.
-func newValidator(policies []string) api.Settings {
+func newValidator(policies []string) server.Settings {
 	existing := map[string]string{}
 	for _, name := range policies {
 		existing[name] = "dry_run: true"
@@ -47,11 +47,11 @@ func newValidator(policies []string) api.Settings {
 		Keys:       keys,
 		Mapper:     mapping.New(nil),
 		People:     new(people.Directory),
-		Connectors: connector.NewManager(logger, prometheus.NewRegistry()).Kind,
+		Connectors: connectors.NewManager(logger, prometheus.NewRegistry()).Kind,
 	})...)
 	return backend.OfflineSettings(group, documents, backend.SettingServices{
 		Receivers:  notify.NewValidator(group, documents, keys),
-		Connectors: &connector.Service{Settings: documents},
-		Peers:      &comparing.Service{Deps: comparing.Deps{Control: &detection.Control{Documents: documents}}},
+		Connectors: &connectors.Service{Settings: documents},
+		Peers:      &peers.Service{Deps: peers.Deps{Control: &detection.Control{Documents: documents}}},
 	})
 }

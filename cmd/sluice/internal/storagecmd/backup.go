@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/clustercmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
+	"github.com/sluice-iot/sluice/internal/features/backup"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )

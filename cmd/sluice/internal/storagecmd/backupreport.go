@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/backup"
+	"github.com/sluice-iot/sluice/internal/features/backup"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )

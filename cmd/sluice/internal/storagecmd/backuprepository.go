@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/backup"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/features/backup"
+	"github.com/sluice-iot/sluice/internal/node"
 	"github.com/sluice-iot/sluice/store/bucket"
 	"github.com/sluice-iot/sluice/wal"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/node"
 )
 
 // DatabaseCmd is the command "sluice database".

@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
-	"github.com/sluice-iot/sluice/internal/query/wideview"
+	"github.com/sluice-iot/sluice/internal/features/views"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,10 +32,10 @@ func (databaseDraftViewCmd) Help() string {
 
 // Run implements kong.
 func (c *databaseDraftViewCmd) Run(ctx context.Context) error {
-	if err := wideview.CheckName(c.Name); err != nil {
+	if err := views.CheckName(c.Name); err != nil {
 		return err
 	}
-	view := wideview.View{Devices: c.Where}
+	view := views.View{Devices: c.Where}
 	if c.Group != "" {
 		view.Devices = fmt.Sprintf("group = %q", c.Group)
 	}
@@ -43,29 +43,29 @@ func (c *databaseDraftViewCmd) Run(ctx context.Context) error {
 		if view.Columns, err = draftColumns(ctx, cl, view.Devices); err != nil {
 			return err
 		}
-		if len(view.Columns) > wideview.ColumnsMax {
-			fmt.Fprintf(output.Stderr, "warning: the draft has only the first %d of %d columns\n", wideview.ColumnsMax, len(view.Columns))
-			view.Columns = view.Columns[:wideview.ColumnsMax]
+		if len(view.Columns) > views.ColumnsMax {
+			fmt.Fprintf(output.Stderr, "warning: the draft has only the first %d of %d columns\n", views.ColumnsMax, len(view.Columns))
+			view.Columns = view.Columns[:views.ColumnsMax]
 		}
 		if err := view.Validate(); err != nil {
 			return err
 		}
-		return settingscmd.Print(output.Stdout, v1.SettingID{Kind: wideview.Kind, Name: c.Name}, view)
+		return settingscmd.Print(output.Stdout, v1.SettingID{Kind: views.Kind, Name: c.Name}, view)
 	})
 }
 
-func draftColumns(ctx context.Context, cl *client.Client, selector string) ([]wideview.Column, error) {
-	var draft wideview.Draft
+func draftColumns(ctx context.Context, cl *client.Client, selector string) ([]views.Column, error) {
+	var draft views.Draft
 	for r, err := range progress.Counted(false, "reading sensors", cl.Latest(ctx, client.LatestQuery{Where: selector, States: true})) {
 		switch {
 		case err != nil:
 			return nil, err
 		case r.Text != nil:
-			draft.AddSensor(r.Sensor, wideview.Text)
+			draft.AddSensor(r.Sensor, views.Text)
 		case r.Quality&telemetry.QualityBool != 0:
-			draft.AddSensor(r.Sensor, wideview.Boolean)
+			draft.AddSensor(r.Sensor, views.Boolean)
 		default:
-			draft.AddSensor(r.Sensor, wideview.Number)
+			draft.AddSensor(r.Sensor, views.Number)
 		}
 	}
 	if len(draft.Columns()) == 0 {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/importer"
+	"github.com/sluice-iot/sluice/internal/features/importer"
 )
 
 func TestAcknowledgedRowsThatAreMissingFailTheRestore(t *testing.T) {

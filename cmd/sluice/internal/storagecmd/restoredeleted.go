@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/api/client"
-	"github.com/sluice-iot/sluice/audit"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/device/audit/chain"
+	"github.com/sluice-iot/sluice/internal/features/audit"
+	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 // deletionsShown bounds the warnings of a restore.

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/sluice-iot/sluice/alerts/webhook"
+	"github.com/sluice-iot/sluice/cluster/snapfile"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
-	"github.com/sluice-iot/sluice/internal/storage/snapfile"
-	"github.com/sluice-iot/sluice/node"
+	"github.com/sluice-iot/sluice/internal/features/alerts/webhook"
+	"github.com/sluice-iot/sluice/internal/node"
 	"github.com/sluice-iot/sluice/wal"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/device/health"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
+	"github.com/sluice-iot/sluice/shard/device/health"
 )
 
 // routes has responses by path. An empty response is a refusal, "404" is that status, and other paths return an empty object.

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sluice-iot/sluice/auth/policy"
-	"github.com/sluice-iot/sluice/device/health"
-	"github.com/sluice-iot/sluice/internal/alerting/rules"
-	"github.com/sluice-iot/sluice/mapping"
+	"github.com/sluice-iot/sluice/internal/auth/policy"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/shard/device/health"
+	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
 
 func (c *checker) checkPolicies(ctx context.Context) error {

@@ -1,9 +1,0 @@
-package jobs
-
-import (
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-)
-
-// This file has the conditions for the behaviour which only levels below feature.Minimum reach.
-
-func replaysWithoutOverdueEnds(level uint32) bool { return level < feature.Version13 }

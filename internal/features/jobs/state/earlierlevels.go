@@ -1,0 +1,9 @@
+package state
+
+import (
+	"github.com/sluice-iot/sluice/internal/lib/feature"
+)
+
+// This file has the conditions for the behaviour which only levels below feature.Minimum reach.
+
+func replaysWithoutOverdueEnds(level uint32) bool { return level < feature.Version13 }

@@ -1,0 +1,75 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"testing"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/auth"
+	alerthistory "github.com/sluice-iot/sluice/internal/features/alerts/history"
+	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/store/alertquery"
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// memoryAlerts adds a warning to the alerts of a test cluster.
+type memoryAlerts struct {
+	server.Alerts
+	warning string
+}
+
+func (m *memoryAlerts) List(ctx context.Context, q alertquery.Query) (alerthistory.Result, error) {
+	result, err := m.Alerts.List(ctx, q)
+	result.Warning = m.warning
+	return result, err
+}
+
+// siteWithAlerts has 120 open alerts. The oldest is the only critical one.
+func siteWithAlerts(t *testing.T) *site {
+	s := newSite(t, auth.Operator)
+	for i := range 120 {
+		a := telemetry.Anomaly{
+			ID: fmt.Sprint("0-1-", i), Device: fmt.Sprint("d", i), Opened: int64(i+1) * 1e6, Severity: 60, Kind: telemetry.AlertRule, Rule: "warm",
+			Attributes: telemetry.NewAlertAttributes([]telemetry.Attribute{{Key: "site", Value: []string{"A, B=C", "Oslo"}[i%2]}}),
+		}
+		if i == 0 {
+			a.Severity, a.Rule = 95, "fire"
+		}
+		s.cluster.AddAnomaly(v1.EventOpened, a)
+	}
+	return s
+}
+
+func TestAlertsAreFilteredByTheURL(t *testing.T) {
+	s := siteWithAlerts(t)
+	s.alerts.warning = "the database is unavailable"
+	b := s.browser(auth.None)
+	for path, want := range map[string][]string{
+		"/":                   {"120 alerts firing", "d0: rule fire"},
+		"/alerts":             {"120 open alerts", "rule fire", "Next page"},
+		"/alerts?order=time":  {"!rule fire"},
+		"/alerts?severity=93": {"1 open alert ", `<option value="93" selected>`},
+		"/alerts?rule=warm&attribute=site%3DA,+B%3DC": {"59 open alerts"},
+		"/alerts?kind=model":                          {"No matching alerts"},
+		"/alerts?to=1970-01-01T00:00:03":              {"2 open alerts"},
+		"/alerts?state=closed":                        {"The database is unavailable", "!Acknowledge all"},
+		"/alerts?device=d7":                           {"1 open alert ", `action="/alerts?device=d7`},
+		"/alerts?source=forest":                       {"No matching alerts"},
+	} {
+		b.get(path).has(http.StatusOK, want...)
+	}
+	for _, query := range []string{"state=x", "attribute=x", "severity=x", "kind=x", "period=x", "from=x"} {
+		b.get("/alerts?rule=kept&"+query).has(http.StatusBadRequest, `value="kept"`, "!Acknowledge all")
+		b.post("/alerts?"+query, url.Values{"do": {"all"}}).has(http.StatusBadRequest)
+	}
+}
+
+func TestBulkAcknowledgementCoversOnlyTheSelection(t *testing.T) {
+	b := siteWithAlerts(t).browser(auth.None)
+	b.post("/alerts?attribute=site%3DOslo", url.Values{"do": {"all"}, "id": {"0-1-1"}}).has(http.StatusOK, "Acknowledged 60 alerts.")
+	b.post("/alerts", url.Values{"do": {"selected"}, "id": {"0-1-1", "0-1-2"}}).has(http.StatusOK, "Acknowledged 2 alerts.")
+	b.post("/alerts", url.Values{"do": {"selected"}}).has(http.StatusBadRequest, "select at least one")
+}

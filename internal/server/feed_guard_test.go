@@ -1,0 +1,27 @@
+package server_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/internal/server"
+)
+
+func TestOnlyAdminsChangeTheConsumersOfSinksAndModels(t *testing.T) {
+	n, secrets, _ := guarded(t, server.Config{})
+	names := map[string]bool{"sink:lake": true, "%73ink%3Alake": true, "model:wear": true, "sinks": false, "team:sink:x": false}
+	for name, managed := range names {
+		for _, route := range []string{"PUT %s", "DELETE %s", "POST %s/seek?to=latest", "POST %s/commit", "POST %s/accept-loss", "GET %s"} {
+			method, path, _ := strings.Cut(fmt.Sprintf(route, "/api/v1/feed/consumers/"+name), " ")
+			for _, role := range []auth.Role{auth.Operator, auth.Admin} {
+				want := managed && role == auth.Operator && method != "GET"
+				if got := n.answers(method, path, secrets[role]); (got == http.StatusForbidden) != want {
+					t.Errorf("%s %s as %s: status %d, want a refusal: %v", method, path, role, got, want)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/internal/features/jobs"
+	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
+)
+
+// thingJobRoutes are those on which a device asks about its jobs.
+func (s *Server) thingJobRoutes(mux *http.ServeMux) {
+	if s.backend.Topics == nil {
+		return
+	}
+	object := map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: huma.TypeObject}}}
+	add := func(op jobstate.Op, role auth.Role, call string, about huma.Operation) {
+		about.Parameters = append([]*huma.Param{pathParam("thing", "device")}, about.Parameters...)
+		about.Responses = map[string]*huma.Response{"200": {Description: "Same as over MQTT, except that jobDocument is a JSON-encoded string", Content: object}}
+		if about.Method != http.MethodGet {
+			about.RequestBody = &huma.RequestBody{Description: "Same as over MQTT", Content: object}
+		}
+		s.forThings(mux, about, thingRoute{
+			role: role,
+			topic: func(p *params) string {
+				if op == jobstate.Describe || op == jobstate.Update {
+					return "$aws/things/" + p.path("thing") + "/jobs/" + p.path("job") + "/" + call
+				}
+				return "$aws/things/" + p.path("thing") + "/jobs/" + call
+			},
+			handle: func(w http.ResponseWriter, r *http.Request, p *params, _ string) error {
+				return s.thingJobs(w, r, p, op)
+			},
+		})
+	}
+	job := pathParam("job", "job id")
+	add(jobstate.Pending, auth.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "List a device's pending job executions"})
+	add(jobstate.StartNext, auth.Operator, "start-next", huma.Operation{
+		OperationID: "start-thing-job", Method: http.MethodPut, Path: "/things/{thing}/jobs/{job}", Summary: "Start a device's next job execution", Parameters: []*huma.Param{pathParam("job", "$next")},
+	})
+	add(jobstate.Describe, auth.Viewer, "get", huma.Operation{
+		OperationID: "thing-job", Method: http.MethodGet, Path: "/things/{thing}/jobs/{job}", Summary: "Get a job execution; $next selects the next one",
+		Parameters: []*huma.Param{job, queryParam("executionNumber", "attempt number", &huma.Schema{Type: huma.TypeInteger}), queryParam("includeJobDocument", "default: true", &huma.Schema{Type: huma.TypeBoolean})},
+	})
+	add(jobstate.Update, auth.Operator, "update", huma.Operation{
+		OperationID: "update-thing-job", Method: http.MethodPost, Path: "/things/{thing}/jobs/{job}", Summary: "Update the status of a job execution", Parameters: []*huma.Param{job},
+	})
+}
+
+// jobRefusals are the status and the name of each refusal over HTTPS.
+var jobRefusals = map[string]struct {
+	status    int
+	exception string
+}{
+	jobstate.InvalidJSON:            {http.StatusBadRequest, "InvalidRequestException"},
+	jobstate.InvalidRequest:         {http.StatusBadRequest, "InvalidRequestException"},
+	jobstate.ResourceNotFound:       {http.StatusNotFound, "ResourceNotFoundException"},
+	jobstate.InvalidStateTransition: {http.StatusConflict, "InvalidStateTransitionException"},
+	jobstate.VersionMismatch:        {http.StatusConflict, "InvalidStateTransitionException"},
+}
+
+func (s *Server) thingJobs(w http.ResponseWriter, r *http.Request, p *params, op jobstate.Op) (err error) {
+	call := &jobs.Call{Op: op, Device: p.path("thing")}
+	if op != jobstate.Pending {
+		call.Job = p.path("job")
+	}
+	if r.Method == http.MethodGet {
+		call.Payload, err = json.Marshal(map[string]string{"executionNumber": p.query.Get("executionNumber"), "includeJobDocument": p.query.Get("includeJobDocument")})
+	} else if call.Payload, err = io.ReadAll(io.LimitReader(r.Body, jobs.PayloadBytesMax+1)); err != nil {
+		err = s.bodyError(err, 0)
+	}
+	if err != nil {
+		return err
+	}
+	if op == jobstate.StartNext && call.Job != jobstate.Next {
+		return invalid("PUT is only allowed on /things/THING/jobs/$next: use POST to update a job execution")
+	}
+	reply, err := s.backend.Jobs.Answer(r.Context(), call)
+	if err != nil {
+		return err
+	}
+	if reply.JobDocument = asText(reply.JobDocument); reply.Execution != nil {
+		reply.Execution.JobDocument = asText(reply.Execution.JobDocument)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if refusal, ok := jobRefusals[reply.Code]; ok {
+		infoOf(r.Context()).cause = reply.Message
+		w.Header().Set("X-Amzn-Errortype", refusal.exception)
+		w.WriteHeader(refusal.status)
+	}
+	_ = marshalBody(w, reply) // the client is gone if this fails
+	return nil
+}
+
+// asText is a document as the SDKs of AWS read it over HTTPS.
+func asText(document json.RawMessage) json.RawMessage {
+	if document == nil {
+		return nil
+	}
+	var b bytes.Buffer
+	_ = marshalBody(&b, string(document)) // a text into memory
+	return b.Bytes()
+}

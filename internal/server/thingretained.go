@@ -1,0 +1,111 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/internal/auth"
+)
+
+// retainedPageMax is the largest page of ListRetainedMessages, as with AWS IoT Core.
+const retainedPageMax = 200
+
+// retainedTopic is an entry of ListRetainedMessages.
+type retainedTopic struct {
+	Topic       string `json:"topic"`
+	PayloadSize int    `json:"payloadSize"`
+	QoS         int    `json:"qos"`
+}
+
+// retainedTopics answers ListRetainedMessages.
+type retainedTopics struct {
+	Topics    []retainedTopic `json:"retainedTopics" nullable:"false"`
+	NextToken string          `json:"nextToken,omitempty"`
+}
+
+// retainedPayload answers GetRetainedMessage.
+type retainedPayload struct {
+	Topic   string `json:"topic"`
+	Payload string `json:"payload" doc:"base64"`
+	QoS     int    `json:"qos"`
+}
+
+// thingRetainedRoutes are the routes of AWS IoT Core for retained messages. As there, they are not for devices.
+func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
+	if s.backend.Retained == nil {
+		return
+	}
+	add := func(role auth.Role, op huma.Operation, handle func(context.Context, *params) (any, error)) {
+		s.plain(mux, role, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+			out, err := handle(r.Context(), p)
+			if err != nil {
+				s.failThing(w, r, err)
+				return nil
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = marshalBody(w, out) // the client is gone if this fails
+			return nil
+		})
+	}
+	add(auth.Viewer, huma.Operation{
+		OperationID: "list-retained-messages", Method: http.MethodGet, Path: "/retainedMessage", Summary: "List retained messages (AWS IoT Core ListRetainedMessages)",
+		Parameters: []*huma.Param{queryParam("nextToken", "token from the previous page", stringSchema()),
+			queryParam("maxResults", "1 to 200", &huma.Schema{Type: huma.TypeInteger, Default: retainedPageMax})},
+		Responses: map[string]*huma.Response{"200": jsonResponse[retainedTopics](s, "One page of results")},
+	}, s.listRetainedTopics)
+	add(auth.Admin, huma.Operation{
+		OperationID: "get-retained-message", Method: http.MethodGet, Path: retainedMessagePath, Summary: "Get a retained message (AWS IoT Core GetRetainedMessage)",
+		Parameters: []*huma.Param{pathParam("topic", "the topic, with %2F for each slash")},
+		Responses:  map[string]*huma.Response{"200": jsonResponse[retainedPayload](s, "The message")},
+	}, s.getRetainedPayload)
+}
+
+func (s *Server) listRetainedTopics(ctx context.Context, p *params) (any, error) {
+	const all = "#"
+	size, err := strconv.Atoi(cmp.Or(p.query.Get("maxResults"), strconv.Itoa(retainedPageMax)))
+	if err != nil || size < 1 || size > retainedPageMax {
+		return nil, invalid("maxResults must be 1 to %d", retainedPageMax)
+	}
+	q := RetainedQuery{Filter: all, Limit: size + 1}
+	if cursor := p.query.Get("nextToken"); cursor != "" {
+		after, err := openCursor(cursorRetained, all, cursor)
+		if err != nil {
+			return nil, invalid("invalid nextToken: %v", err)
+		}
+		q.After = string(after)
+	}
+	list, next, err := listed(ctx, s, p, size, q, s.backend.Retained.Retained, func(m *v1.RetainedMessage) string { return retainedCursor(all, m.Topic) })
+	out := retainedTopics{make([]retainedTopic, len(list)), next}
+	for i := range list {
+		out.Topics[i] = retainedTopic{list[i].Topic, list[i].Bytes, list[i].QoS}
+	}
+	return out, err
+}
+
+func (s *Server) getRetainedPayload(ctx context.Context, p *params) (any, error) {
+	topic := p.path("topic")
+	if strings.ContainsAny(topic, "+#") {
+		return nil, invalid("invalid topic %q: wildcards are not allowed", topic)
+	}
+	q := RetainedQuery{Filter: topic, Limit: 1, Payload: math.MaxInt32}
+	list, _, err := listed(ctx, s, p, 1, q, s.backend.Retained.Retained, func(*v1.RetainedMessage) string { return "" })
+	if err != nil {
+		return nil, err
+	}
+	if len(list) == 0 {
+		return nil, newProblem(http.StatusNotFound, "no message is retained on %s", topic)
+	}
+	m := &list[0]
+	if m.Encoding == "" {
+		m.Payload = base64.StdEncoding.EncodeToString([]byte(m.Payload))
+	}
+	return retainedPayload{m.Topic, m.Payload, m.QoS}, nil
+}

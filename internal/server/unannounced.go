@@ -1,0 +1,24 @@
+package server
+
+import (
+	"context"
+
+	"github.com/sluice-iot/sluice/telemetry"
+)
+
+// publishUnannounced is publish for basic ingest.
+func (s *Server) publishUnannounced(ctx context.Context, p *telemetry.Publish, done func(telemetry.Result)) {
+	var denial string
+	var err error
+	if g := groupsOf(ctx); g != nil {
+		denial, err = g.denial(ctx, p)
+	}
+	switch {
+	case err != nil:
+		done(telemetry.Result{Unknown: 1, Reason: "the groups of the devices are unavailable"})
+	case denial != "":
+		done(telemetry.Result{Refused: 1, Refusal: telemetry.RefusalDenied, Reason: denial})
+	default:
+		s.backend.Ingest.PublishUnannounced(p, done)
+	}
+}
