@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -140,16 +140,16 @@ func testInvalidSettings(o operatorAt) {
 
 func testSettingsOnAnotherCluster(t *testing.T, exported, url string) {
 	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
-	as := func(role auth.Role) operatorAt {
+	as := func(role rbac.Role) operatorAt {
 		token, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: "git-" + string(role), Role: role, Expires: "1d"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return operatorAt{t, n, []string{"SLUICE_TOKEN=" + token.Secret, "RECEIVER_ON_CALL_URL=" + url, "SINK_LAKE_PASSWORD=s3cret"}}
 	}
-	admin, operator := as(auth.Admin), as(auth.Operator)
+	admin, operator := as(rbac.Admin), as(rbac.Operator)
 	const rule = "{kind: rule, name: r, spec: {condition: t > 1}}"
-	as(auth.Viewer).run(1, rule, "apply -f -", "403")
+	as(rbac.Viewer).run(1, rule, "apply -f -", "403")
 	operator.run(0, rule, "apply -f -", "1 changed")
 	operator.run(1, exported, "apply -f - --dry-run", "403", "kind sink", "--allow plan")
 	operator.run(1, exported, "apply -f -", "403", "kind policy")

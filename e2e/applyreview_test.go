@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -256,16 +256,16 @@ func TestPullRequestsAreCheckedWithoutWriteAccess(t *testing.T) {
 
 func testPullRequestsAreCheckedWithoutWriteAccess(t *testing.T) {
 	n := testcluster.Start(t, oneNode, func(o *devcluster.Options) { o.Secure = true }).Nodes()[0]
-	as := func(name string, role auth.Role, scope *auth.Scope) operatorAt {
+	as := func(name string, role rbac.Role, scope *rbac.Scope) operatorAt {
 		token, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: name, Role: role, Expires: "1d", Scope: scope})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return operatorAt{t, n, []string{"SLUICE_TOKEN=" + token.Secret}}
 	}
-	admin := as("deploy", auth.Admin, nil)
-	viewer := as("look", auth.Viewer, nil)
-	planner := as("check", auth.Viewer, &auth.Scope{Allow: []auth.Permission{auth.PermitPlan}})
+	admin := as("deploy", rbac.Admin, nil)
+	viewer := as("look", rbac.Viewer, nil)
+	planner := as("check", rbac.Viewer, &rbac.Scope{Allow: []rbac.Permission{rbac.PermitPlan}})
 	viewer.run(1, "", "settings validate -f ../examples/settings/alerts.yaml", `alerts.yaml:3: rule freezer-warm: no file defines group "freezers"`)
 	viewer.run(0, "", "settings validate -f ../examples/settings/alerts.yaml --external group/freezers")
 	viewer.run(0, "", "apply -f ../examples/settings --owner ci --prune --dry-run", "8 to change")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
@@ -44,7 +44,7 @@ func testNoActIsMissingFromTheAuditLog(t *testing.T) {
 			all.Go(func() {
 				for i := range 10 {
 					begun <- struct{}{}
-					_, _ = cl.CreateToken(t.Context(), v1.TokenRequest{Name: fmt.Sprintf("t%d", first+i), Role: auth.Viewer, Expires: "1d"}) // or not: the list says
+					_, _ = cl.CreateToken(t.Context(), v1.TokenRequest{Name: fmt.Sprintf("t%d", first+i), Role: rbac.Viewer, Expires: "1d"}) // or not: the list says
 				}
 			})
 		}

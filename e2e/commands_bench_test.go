@@ -14,9 +14,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // dialGateway connects with a clean session.
@@ -119,7 +119,7 @@ func fleetCommand(b *testing.B, c *devcluster.Cluster, cl *client.Client, n int,
 		obey(b, c.Nodes()[i/10%3], devices[i:i+10], func() {})
 	}
 	began := time.Now()
-	sent, err := cl.SendFleetCommand(b.Context(), v1.FleetCommandRequest{CommandRequest: blink, Targets: targets.Set{IDs: devices}})
+	sent, err := cl.SendFleetCommand(b.Context(), v1.FleetCommandRequest{CommandRequest: blink, Targets: targetspec.Set{IDs: devices}})
 	if err != nil {
 		b.Fatal(err)
 	}

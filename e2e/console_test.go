@@ -18,12 +18,12 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // TestConsole uses the pages in a real Chromium. With CONSOLE_SCREENSHOTS=DIR it keeps pictures of them.
@@ -67,7 +67,7 @@ func startConsole(t *testing.T, change ...func(*devcluster.Options)) *consoleClu
 	cc := &consoleCluster{tokens: map[string]string{}}
 	cc.Cluster = testcluster.Start(t, append(change, func(o *devcluster.Options) { o.Shards, o.Environ = 2, []string{"SLUICE_HTTP_AUTH_ANONYMOUS=none"} })...)
 	cc.admin = clientOf(t, cc.Nodes()[0])
-	for name, role := range map[string]auth.Role{"viewer": auth.Viewer, "operator": auth.Operator, "admin": auth.Admin, "leaver": auth.Viewer} {
+	for name, role := range map[string]rbac.Role{"viewer": rbac.Viewer, "operator": rbac.Operator, "admin": rbac.Admin, "leaver": rbac.Viewer} {
 		made, err := cc.admin.CreateToken(t.Context(), v1.TokenRequest{Name: name, Role: role, Expires: "1d"})
 		if err != nil {
 			t.Fatal(err)
@@ -162,7 +162,7 @@ func seedConsole(t *testing.T, cc *consoleCluster) (pumps []string) {
 	if counts, err := cc.admin.Publish(t.Context(), []byte(lines), ""); err != nil || counts.Quarantined != 4 {
 		t.Fatalf("%+v, %v", counts, err)
 	}
-	spec := jobspec.Spec{ID: "calibrate", Description: "Calibrate the pressure sensors", Targets: targets.Set{IDs: pumps}, Document: []byte(`{"operation":"calibrate"}`)}
+	spec := jobspec.Spec{ID: "calibrate", Description: "Calibrate the pressure sensors", Targets: targetspec.Set{IDs: pumps}, Document: []byte(`{"operation":"calibrate"}`)}
 	if _, err := cc.admin.CreateJob(t.Context(), spec); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/shard/device/targets"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 )
 
 const (
@@ -105,7 +105,7 @@ func (f *shownFleet) wayDown() {
 	}
 	_, err := f.admin.Register(ctx, []v1.Registration{{Device: "oven-boxed", Token: true}})
 	f.must(err)
-	_, err = f.admin.CreateJob(ctx, jobspec.Spec{ID: "descale", Targets: targets.Set{IDs: []string{"oven-0"}}, Document: []byte(`{"operation":"descale"}`)})
+	_, err = f.admin.CreateJob(ctx, jobspec.Spec{ID: "descale", Targets: targetspec.Set{IDs: []string{"oven-0"}}, Document: []byte(`{"operation":"descale"}`)})
 	f.must(err)
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -26,7 +26,7 @@ type formUser struct {
 	token string
 }
 
-func newFormUser(t *testing.T, n *devcluster.Node, role auth.Role) formUser {
+func newFormUser(t *testing.T, n *devcluster.Node, role rbac.Role) formUser {
 	t.Helper()
 	made, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: "form-" + string(role), Role: role, Expires: "1d"})
 	if err != nil {
@@ -128,7 +128,7 @@ func applySpec(t *testing.T, n *devcluster.Node, owner, kind, name, spec string)
 func TestEveryKindOfSettingHasAValidExample(t *testing.T) {
 	testcluster.Simulate(t, func(t *testing.T) {
 		n := testcluster.Start(t, withShards(2)).Nodes()[0]
-		admin := newFormUser(t, n, auth.Admin)
+		admin := newFormUser(t, n, rbac.Admin)
 		kinds, err := clientOf(t, n).SettingKinds(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -151,7 +151,7 @@ func TestEditedSettingsKeepTheirSecretsAndOwners(t *testing.T) {
 
 func testEditedSettingsKeepTheirSecretsAndOwners(t *testing.T) {
 	n := testcluster.Start(t, withShards(2), withAnonymousViewers).Nodes()[0]
-	admin, operator := newFormUser(t, n, auth.Admin), newFormUser(t, n, auth.Operator)
+	admin, operator := newFormUser(t, n, rbac.Admin), newFormUser(t, n, rbac.Operator)
 	hook := func(host, severity string) string {
 		return `{"type":"webhook","url":{"value":"https://` + host + `.invalid/"},"headers":{"Key":{"value":"planted-key"}},"match":{"severity_min":` + severity + `}}`
 	}
@@ -190,8 +190,8 @@ func testEditedSettingsKeepTheirSecretsAndOwners(t *testing.T) {
 	editor.press("review", "t > 1", "t > 2").press("apply")
 	wantStored(t, n, "", "rule", "wifi", rule("2"))
 
-	scope := &auth.Scope{Groups: []string{"south"}, Manage: []string{"south"}}
-	team, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: "south", Role: auth.Operator, Scope: scope, Expires: "1d"})
+	scope := &rbac.Scope{Groups: []string{"south"}, Manage: []string{"south"}}
+	team, err := clientOf(t, n).CreateToken(t.Context(), v1.TokenRequest{Name: "south", Role: rbac.Operator, Scope: scope, Expires: "1d"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestMappingIsTriedOnRecentMessages(t *testing.T) {
 
 func testMappingIsTriedOnRecentMessages(t *testing.T) {
 	nodes := testcluster.Start(t, withShards(2), withAnonymousViewers).Nodes()
-	admin, operator := newFormUser(t, nodes[1], auth.Admin), newFormUser(t, nodes[1], auth.Operator)
+	admin, operator := newFormUser(t, nodes[1], rbac.Admin), newFormUser(t, nodes[1], rbac.Operator)
 	meter := dialMQTT(t, nodes[0], mqttOptions{id: "m1", clean: true})
 	const create = "/settings/edit?kind=mapping"
 	admin.open(create).press("review", "name", "meters").shows("it is untested")
@@ -238,7 +238,7 @@ func TestConsoleShowsThePresentOfDevicesAndAlerts(t *testing.T) {
 
 func testConsoleShowsThePresentOfDevicesAndAlerts(t *testing.T) {
 	n := testcluster.Start(t, withShards(2)).Nodes()[0]
-	admin := newFormUser(t, n, auth.Admin)
+	admin := newFormUser(t, n, rbac.Admin)
 	applySpec(t, n, "", "rule", "warm", `{"condition":"temperature > -15"}`)
 	applySpec(t, n, "", "rule", "damp", `{"condition":"humidity > 90"}`)
 	freezer := dialMQTT(t, n, mqttOptions{id: "freezer", clean: true})

@@ -14,8 +14,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/bench"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
@@ -191,7 +191,7 @@ func testPlanNamesExactlyWhatAChangeBreaks(t *testing.T) {
 	}
 	n := testcluster.Start(t, singleNode(2, "")).Nodes()[0]
 	r := &plantRig{T: t, node: n, admin: clientOf(t, n)}
-	token, err := r.admin.CreateToken(t.Context(), v1.TokenRequest{Name: "team", Role: auth.Viewer, Expires: "1d", Scope: &auth.Scope{Groups: []string{"a"}}})
+	token, err := r.admin.CreateToken(t.Context(), v1.TokenRequest{Name: "team", Role: rbac.Viewer, Expires: "1d", Scope: &rbac.Scope{Groups: []string{"a"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -39,7 +39,7 @@ func TestTheModelOfTheExampleLearnsAndScores(t *testing.T) {
 	python := pythonOfExamples(t)
 	n := testcluster.Start(t, func(o *devcluster.Options) { o.Nodes, o.Shards, o.Secure = 1, 2, true }).Nodes()[0]
 	cl := clientOf(t, n)
-	token, err := cl.CreateToken(t.Context(), v1.TokenRequest{Name: "model", Role: auth.Operator, Expires: "1d"})
+	token, err := cl.CreateToken(t.Context(), v1.TokenRequest{Name: "model", Role: rbac.Operator, Expires: "1d"})
 	if err != nil {
 		t.Fatal(err)
 	}

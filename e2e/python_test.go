@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
@@ -44,7 +44,7 @@ func TestPythonClient(t *testing.T) {
 		diff -r -x __pycache__ from-git/sluice from-wheel/sluice`)
 
 	nodes := testcluster.Start(t, withShards(3), func(o *devcluster.Options) { o.Secure = true }).Nodes()
-	token, err := clientOf(t, nodes[0]).CreateToken(t.Context(), v1.TokenRequest{Name: "python", Role: auth.Operator, Expires: "1d"})
+	token, err := clientOf(t, nodes[0]).CreateToken(t.Context(), v1.TokenRequest{Name: "python", Role: rbac.Operator, Expires: "1d"})
 	if err != nil {
 		t.Fatal(err)
 	}

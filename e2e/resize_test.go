@@ -16,12 +16,12 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -141,7 +141,7 @@ func newWorks(t *testing.T, c *devcluster.Cluster) *works {
 	scoresAsAFileDoes(t, p.via)
 	_, err = p.api().AddToGroup(t.Context(), "north", p.ids[:6]...)
 	p.must(err)
-	_, err = p.api().CreateJob(t.Context(), jobspec.Spec{ID: "always", Continuous: true, Targets: targets.Set{Where: `id like "valve-*"`}, Document: []byte(`{}`)})
+	_, err = p.api().CreateJob(t.Context(), jobspec.Spec{ID: "always", Continuous: true, Targets: targetspec.Set{Where: `id like "valve-*"`}, Document: []byte(`{}`)})
 	p.must(err)
 	for _, id := range p.ids {
 		away := dialMQTT(t, p.via, mqttOptions{id: "app-" + id})
@@ -200,7 +200,7 @@ func (p *works) work(round, pressRows int) {
 		p.heard = append(p.heard, id+name)
 	}
 	p.must(sender.Disconnect(&paho.Disconnect{}))
-	_, err := cl.CreateJob(ctx, jobspec.Spec{ID: name, Targets: targets.Set{IDs: p.ids}, Document: []byte(`{}`)})
+	_, err := cl.CreateJob(ctx, jobspec.Spec{ID: name, Targets: targetspec.Set{IDs: p.ids}, Document: []byte(`{}`)})
 	p.must(err)
 	post(p.T, p.via, fmt.Sprintf(`{"device_id":"gone-%d","sensors":{"flow":1}}`, round))
 	p.must(cl.DeleteDeviceData(ctx, fmt.Sprintf("gone-%d", round)))

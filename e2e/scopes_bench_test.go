@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
@@ -37,7 +37,7 @@ func BenchmarkScopedQuery(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	scoped, err := admin.CreateToken(b.Context(), v1.TokenRequest{Name: "north", Role: auth.Viewer, Expires: "1d", Scope: &auth.Scope{Groups: []string{"north"}}})
+	scoped, err := admin.CreateToken(b.Context(), v1.TokenRequest{Name: "north", Role: rbac.Viewer, Expires: "1d", Scope: &rbac.Scope{Groups: []string{"north"}}})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -13,11 +13,10 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 // Audit reads the audit log: lines of JSON as they were written, without their ends. A line is valid until the next one.
-func (c *Client) Audit(ctx context.Context, s chain.Selection) iter.Seq2[[]byte, error] {
+func (c *Client) Audit(ctx context.Context, s v1.AuditSelection) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		v := url.Values{}
 		for name, text := range map[string]string{"after": s.After.String(), "log": s.Log, "who": s.Who, "action": s.Action, "from": instant(s.From), "to": instant(s.To)} {
@@ -58,7 +57,7 @@ func instant(t time.Time) string {
 
 // CheckAudit has the cluster compute the hashes of its audit log again, and tells those of the records at a position; of
 // the newest ones where it names none.
-func (c *Client) CheckAudit(ctx context.Context, at chain.Position) (v1.AuditCheck, error) {
+func (c *Client) CheckAudit(ctx context.Context, at v1.AuditPosition) (v1.AuditCheck, error) {
 	v := url.Values{}
 	if len(at) > 0 {
 		v.Set("at", at.String())

@@ -10,26 +10,25 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/store"
+	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
-// These are the steps of package backup. api.Backups has their contracts.
+// These are the steps of package backup. server.Backups has their contracts.
 
 func decimal(n uint64) []string { return []string{strconv.FormatUint(n, 10)} }
 
-func backupPath(of transfer.Source, part string) string {
+func backupPath(of v1.BackupSource, part string) string {
 	return fmt.Sprintf("/api/v1/backup/shards/%d/%s", of.Shard, part)
 }
 
 // BackupDescription tells what a backup is of.
-func (c *Client) BackupDescription(ctx context.Context, known uint64) (transfer.Description, error) {
-	return get[transfer.Description](ctx, c, "/api/v1/backup", url.Values{"known": decimal(known)})
+func (c *Client) BackupDescription(ctx context.Context, known uint64) (v1.BackupDescription, error) {
+	return get[v1.BackupDescription](ctx, c, "/api/v1/backup", url.Values{"known": decimal(known)})
 }
 
 // BackupLog reads a piece of a shard's log. It is not repeated: the node has waited for a leader.
-func (c *Client) BackupLog(ctx context.Context, q transfer.LogRequest) (transfer.Log, error) {
-	return ask[transfer.Log](ctx, c, &call{method: http.MethodGet, path: backupPath(q.Source, "log"), once: true, query: url.Values{
+func (c *Client) BackupLog(ctx context.Context, q v1.BackupLogRequest) (v1.BackupLog, error) {
+	return ask[v1.BackupLog](ctx, c, &call{method: http.MethodGet, path: backupPath(q.Source, "log"), once: true, query: url.Values{
 		"cluster": {q.Cluster}, "after": decimal(q.After), "term": decimal(q.Term), "until": decimal(q.Until), "digest": {strconv.FormatBool(q.Digest)},
 	}})
 }
@@ -43,12 +42,12 @@ func (c *Client) backupStream(ctx context.Context, path string, query url.Values
 }
 
 // BackupSnapshot opens the stream of a shard's state.
-func (c *Client) BackupSnapshot(ctx context.Context, of transfer.Source) (io.ReadCloser, error) {
+func (c *Client) BackupSnapshot(ctx context.Context, of v1.BackupSource) (io.ReadCloser, error) {
 	return c.backupStream(ctx, backupPath(of, "snapshot"), url.Values{"cluster": {of.Cluster}})
 }
 
 // BackupFiles opens the stream of the files that have a range of a shard's log.
-func (c *Client) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
+func (c *Client) BackupFiles(ctx context.Context, of v1.BackupSource, r v1.BackupRange) (io.ReadCloser, error) {
 	return c.backupStream(ctx, backupPath(of, "files"), url.Values{"cluster": {of.Cluster}, "from": decimal(r.From), "to": decimal(r.To)})
 }
 
@@ -68,13 +67,13 @@ func restoreStep[A any](ctx context.Context, c *Client, path, backup string, q a
 }
 
 // BeginRestore makes empty nodes a cluster that waits for a backup.
-func (c *Client) BeginRestore(ctx context.Context, q *transfer.Restore) (transfer.Plan, error) {
-	return restoreStep[transfer.Plan](ctx, c, "/api/v1/restore", q.Backup, q)
+func (c *Client) BeginRestore(ctx context.Context, q *v1.RestoreRequest) (v1.RestorePlan, error) {
+	return restoreStep[v1.RestorePlan](ctx, c, "/api/v1/restore", q.Backup, q)
 }
 
 // FinishRestore starts that cluster.
-func (c *Client) FinishRestore(ctx context.Context, q *transfer.Finish) (transfer.Started, error) {
-	return restoreStep[transfer.Started](ctx, c, "/api/v1/restore/finish", q.Backup, q)
+func (c *Client) FinishRestore(ctx context.Context, q *v1.RestoreFinish) (v1.RestoreStarted, error) {
+	return restoreStep[v1.RestoreStarted](ctx, c, "/api/v1/restore/finish", q.Backup, q)
 }
 
 // ReportBackup tells the cluster of a complete backup. It raises an alarm unless another is reported within maxAge, or that is 0.
@@ -94,12 +93,12 @@ func (c *Client) restoreStream(ctx context.Context, path string, query url.Value
 }
 
 // RestoreFiles gives the replicas of a shard a stream of files.
-func (c *Client) RestoreFiles(ctx context.Context, to transfer.Target, stream io.Reader) error {
+func (c *Client) RestoreFiles(ctx context.Context, to v1.RestoreTarget, stream io.Reader) error {
 	return c.restoreStream(ctx, fmt.Sprintf("shards/%d/files", to.Shard), url.Values{"backup": {to.Backup}}, stream)
 }
 
 // RestoreSnapshot gives them the stream of their state.
-func (c *Client) RestoreSnapshot(ctx context.Context, to transfer.Target, stream io.Reader) error {
+func (c *Client) RestoreSnapshot(ctx context.Context, to v1.RestoreTarget, stream io.Reader) error {
 	return c.restoreStream(ctx, fmt.Sprintf("shards/%d/snapshot", to.Shard), url.Values{"backup": {to.Backup}}, stream)
 }
 

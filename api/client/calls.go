@@ -9,7 +9,6 @@ import (
 	"net/url"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Health is nil when the node's process answers.
@@ -86,20 +85,20 @@ func (c *Client) SetReplicas(ctx context.Context, replicas int) error {
 }
 
 // Drain begins to move leaders and replicas off a node; Status shows how far.
-func (c *Client) Drain(ctx context.Context, node telemetry.NodeID) error {
+func (c *Client) Drain(ctx context.Context, node v1.NodeID) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPost, path: "/api/v1/nodes/" + url.PathEscape(string(node)) + "/drain"})
 	return err
 }
 
 // EndDrain lets a node be used again; Ready on it says when it serves.
-func (c *Client) EndDrain(ctx context.Context, node telemetry.NodeID) error {
+func (c *Client) EndDrain(ctx context.Context, node v1.NodeID) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodDelete, path: "/api/v1/nodes/" + url.PathEscape(string(node)) + "/drain"})
 	return err
 }
 
 // Evict removes a node for ever; v1.ErrConflict while it is alive and holds
 // replicas.
-func (c *Client) Evict(ctx context.Context, node telemetry.NodeID) error {
+func (c *Client) Evict(ctx context.Context, node v1.NodeID) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPost, path: "/api/v1/nodes/" + url.PathEscape(string(node)) + "/evict"})
 	return err
 }
@@ -162,7 +161,7 @@ func (c *Client) DropDeadLetter(ctx context.Context, id int64) error {
 
 // AcceptLoss lets a shard go on whose database has lost rows that the log no
 // longer has.
-func (c *Client) AcceptLoss(ctx context.Context, shard telemetry.ShardID) error {
+func (c *Client) AcceptLoss(ctx context.Context, shard v1.ShardID) error {
 	return c.act(ctx, http.MethodPost, fmt.Sprintf("/api/v1/shards/%d/accept-loss", shard))
 }
 

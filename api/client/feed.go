@@ -12,7 +12,6 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 const feedPath = "/api/v1/feed/consumers"
@@ -40,7 +39,7 @@ func (c *Client) DeleteFeedConsumer(ctx context.Context, name string) error {
 }
 
 // AcceptFeedLoss moves a consumer past records that are no longer stored, and returns the shards that had any.
-func (c *Client) AcceptFeedLoss(ctx context.Context, name string) ([]telemetry.ShardID, error) {
+func (c *Client) AcceptFeedLoss(ctx context.Context, name string) ([]v1.ShardID, error) {
 	loss, err := ask[v1.FeedLoss](ctx, c, &call{method: http.MethodPost, path: consumerPath(name) + "/accept-loss", once: true})
 	return loss.Shards, err
 }
@@ -58,10 +57,10 @@ func (c *Client) FeedConsumer(ctx context.Context, name string) (v1.FeedConsumer
 
 // FeedQuery selects the next records of a consumer.
 type FeedQuery struct {
-	Cursor string              // of the previous page; "" is the committed position
-	Limit  int                 // 0 is the server's default
-	Wait   time.Duration       // for the first record, at most 50 s
-	Shards []telemetry.ShardID // nil reads all
+	Cursor string        // of the previous page; "" is the committed position
+	Limit  int           // 0 is the server's default
+	Wait   time.Duration // for the first record, at most 50 s
+	Shards []v1.ShardID  // nil reads all
 }
 
 // ReadFeed returns the next records of a consumer and commits nothing. The error is ErrFeedDropped if unread records are

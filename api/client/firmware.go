@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/api/v1/manifest"
 )
 
 const firmwarePath = "/api/v1/firmware"
@@ -47,7 +46,7 @@ func (c *Client) Firmware(ctx context.Context, model, version string) (v1.Firmwa
 
 // UploadFirmware stores an artefact of which the manifest, the signature and perhaps file, stream and document are given. It is
 // not repeated, although that would be harmless, and only ctx limits how long the cluster may take to copy it.
-func (c *Client) UploadFirmware(ctx context.Context, a manifest.Artefact, body io.Reader) (v1.FirmwareArtefact, error) {
+func (c *Client) UploadFirmware(ctx context.Context, a v1.Artefact, body io.Reader) (v1.FirmwareArtefact, error) {
 	query := url.Values{"sha256": {a.SHA256}, "size": {strconv.FormatInt(a.Size, 10)}, "signature": {base64.StdEncoding.EncodeToString(a.Signature)}}
 	for name, value := range map[string]string{"file": a.File, "stream": a.Stream, "document": a.Document} {
 		if value != "" {

@@ -12,31 +12,30 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/api/v1/jobspec"
 )
 
 func jobPath(id string) string { return "/api/v1/jobs/" + url.PathEscape(id) }
 
 // CreateJob makes a job, or returns it if there is one of the same spec; v1.ErrConflict if another one has its id. jobs.Parse makes
 // a spec of a file of AWS IoT Core.
-func (c *Client) CreateJob(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error) {
+func (c *Client) CreateJob(ctx context.Context, spec v1.JobSpec) (v1.Job, error) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false) // devices get the document as it is
 	if err := enc.Encode(spec); err != nil {
-		return jobspec.Job{}, fmt.Errorf("encode job %s: %w", spec.ID, err)
+		return v1.Job{}, fmt.Errorf("encode job %s: %w", spec.ID, err)
 	}
-	return ask[jobspec.Job](ctx, c, &call{method: http.MethodPost, path: "/api/v1/jobs", body: body.Bytes(), header: http.Header{"Content-Type": {"application/json"}}})
+	return ask[v1.Job](ctx, c, &call{method: http.MethodPost, path: "/api/v1/jobs", body: body.Bytes(), header: http.Header{"Content-Type": {"application/json"}}})
 }
 
 // Job is one with its progress, and what it waits for; v1.ErrNotFound when there is none.
-func (c *Client) Job(ctx context.Context, id string) (jobspec.Job, error) {
-	return get[jobspec.Job](ctx, c, jobPath(id), nil)
+func (c *Client) Job(ctx context.Context, id string) (v1.Job, error) {
+	return get[v1.Job](ctx, c, jobPath(id), nil)
 }
 
 // Jobs walks all jobs in the order of their ids, without their documents.
-func (c *Client) Jobs(ctx context.Context) iter.Seq2[jobspec.Job, error] {
-	return walk(func(cursor string) ([]jobspec.Job, string, error) {
+func (c *Client) Jobs(ctx context.Context) iter.Seq2[v1.Job, error] {
+	return walk(func(cursor string) ([]v1.Job, string, error) {
 		l, err := get[v1.JobList](ctx, c, "/api/v1/jobs", listValues(v1.ReadingsLimitDefault, cursor, time.Time{}, time.Time{}))
 		return l.Jobs, l.Next, err
 	})

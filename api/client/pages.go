@@ -15,7 +15,6 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // pageDefault is how many entries the iterators ask for at a time: about 0.8 MB
@@ -49,9 +48,9 @@ type ReadingsQuery struct {
 	// Sensors selects several sensors, in addition to Sensor.
 	Sensors []string
 
-	// Include adds text states (telemetry.QualityText) and values that are not good (telemetry.QualityBad). It is an
+	// Include adds text states (v1.QualityText) and values that are not good (v1.QualityBad). It is an
 	// error with buckets.
-	Include telemetry.Quality
+	Include v1.Quality
 
 	// Whole asks for one bucket that covers the time range, in place of Step.
 	Whole bool

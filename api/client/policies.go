@@ -6,7 +6,6 @@ import (
 	"net/url"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // Policies lists the documents that say what MQTT clients may do, without their text.
@@ -31,14 +30,14 @@ func (c *Client) RemovePolicy(ctx context.Context, name string) error {
 }
 
 // Explain says whether a device may do something with a topic, and why. client and address may be empty.
-func (c *Client) Explain(ctx context.Context, device, action, topic, client, address string) (auth.Explanation, error) {
+func (c *Client) Explain(ctx context.Context, device, action, topic, client, address string) (v1.Explanation, error) {
 	v := url.Values{}
 	for name, text := range map[string]string{"device": device, "action": action, "topic": topic, "client": client, "address": address} {
 		if text != "" {
 			v.Set(name, text)
 		}
 	}
-	return get[auth.Explanation](ctx, c, "/api/v1/explain", v)
+	return get[v1.Explanation](ctx, c, "/api/v1/explain", v)
 }
 
 // Refusals are what a client was not allowed to do, or all clients for "", the latest first.

@@ -8,7 +8,6 @@ import (
 	"net/url"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 )
 
 const rolloutsPath = firmwarePath + "/rollouts"
@@ -16,23 +15,23 @@ const rolloutsPath = firmwarePath + "/rollouts"
 func rolloutPath(id string) string { return rolloutsPath + "/" + url.PathEscape(id) }
 
 // StartRollout begins one, and returns when its first devices have the job. It is not repeated.
-func (c *Client) StartRollout(ctx context.Context, q rolloutspec.Request) (rolloutspec.Rollout, error) {
+func (c *Client) StartRollout(ctx context.Context, q v1.RolloutRequest) (v1.Rollout, error) {
 	body, err := json.Marshal(q)
 	if err != nil {
-		return rolloutspec.Rollout{}, fmt.Errorf("encode request: %w", err)
+		return v1.Rollout{}, fmt.Errorf("encode request: %w", err)
 	}
-	return ask[rolloutspec.Rollout](ctx, c, &call{method: http.MethodPost, path: rolloutsPath, body: body, header: http.Header{"Content-Type": {"application/json"}}, once: true})
+	return ask[v1.Rollout](ctx, c, &call{method: http.MethodPost, path: rolloutsPath, body: body, header: http.Header{"Content-Type": {"application/json"}}, once: true})
 }
 
 // Rollouts lists them, the newest first.
-func (c *Client) Rollouts(ctx context.Context) ([]rolloutspec.Rollout, error) {
+func (c *Client) Rollouts(ctx context.Context) ([]v1.Rollout, error) {
 	list, err := get[v1.RolloutList](ctx, c, rolloutsPath, nil)
 	return list.Rollouts, err
 }
 
 // Rollout tells how far one is, and how its devices are.
-func (c *Client) Rollout(ctx context.Context, id string) (rolloutspec.Rollout, error) {
-	return get[rolloutspec.Rollout](ctx, c, rolloutPath(id), nil)
+func (c *Client) Rollout(ctx context.Context, id string) (v1.Rollout, error) {
+	return get[v1.Rollout](ctx, c, rolloutPath(id), nil)
 }
 
 // PauseRollout gives the firmware to no further device until ResumeRollout.

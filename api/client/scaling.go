@@ -12,7 +12,6 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // Rebalance says which replicas move, or would if the cluster were as q supposes. It changes nothing.
@@ -37,7 +36,7 @@ func setCommas[T ~string](query url.Values, name string, list []T) {
 }
 
 // Leave drains nodes that are to be evicted; v1.ErrConflict unless the others can take their replicas now.
-func (c *Client) Leave(ctx context.Context, nodes ...telemetry.NodeID) error {
+func (c *Client) Leave(ctx context.Context, nodes ...v1.NodeID) error {
 	_, err := sendRepeatable[struct{}](ctx, c, http.MethodPost, "/api/v1/cluster/leave", v1.LeaveRequest{Nodes: nodes})
 	return err
 }
@@ -48,24 +47,24 @@ func (c *Client) ForceReplicas(ctx context.Context, replicas int) error {
 	return err
 }
 
-func nodePath(node telemetry.NodeID, what string) string {
+func nodePath(node v1.NodeID, what string) string {
 	return "/api/v1/nodes/" + url.PathEscape(string(node)) + "/" + what
 }
 
 // ForceEvict is Evict, although a quorum may depend on the node.
-func (c *Client) ForceEvict(ctx context.Context, node telemetry.NodeID) error {
+func (c *Client) ForceEvict(ctx context.Context, node v1.NodeID) error {
 	_, err := ask[struct{}](ctx, c, &call{method: http.MethodPost, path: nodePath(node, "evict"), query: url.Values{"force": {"true"}}})
 	return err
 }
 
 // MayStop is nil if a node can stop now, and v1.ErrConflict if a quorum depends on it.
-func (c *Client) MayStop(ctx context.Context, node telemetry.NodeID) error {
+func (c *Client) MayStop(ctx context.Context, node v1.NodeID) error {
 	_, err := get[struct{}](ctx, c, nodePath(node, "ok-to-stop"), nil)
 	return err
 }
 
 // Shed disconnects up to v1.ShedMax clients of a node, and says how many.
-func (c *Client) Shed(ctx context.Context, node telemetry.NodeID, clients int) (int, error) {
+func (c *Client) Shed(ctx context.Context, node v1.NodeID, clients int) (int, error) {
 	out, err := ask[v1.Shed](ctx, c, &call{method: http.MethodPost, path: nodePath(node, "shed"), query: url.Values{"clients": {strconv.Itoa(clients)}}, once: true})
 	return out.Clients, err
 }

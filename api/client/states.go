@@ -6,17 +6,16 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // StatesQuery selects the state timeline of one sensor.
 type StatesQuery struct {
 	Device  string
 	Sensor  string
-	From    time.Time         // inclusive; zero is open
-	To      time.Time         // exclusive; zero is open
-	Page    int               // intervals per request, 0 is 10,000
-	Include telemetry.Quality // telemetry.QualityBad adds the intervals that are not good
+	From    time.Time  // inclusive; zero is open
+	To      time.Time  // exclusive; zero is open
+	Page    int        // intervals per request, 0 is 10,000
+	Include v1.Quality // v1.QualityBad adds the intervals that are not good
 }
 
 // States walks the intervals of a timeline in order of time. An error ends the walk.

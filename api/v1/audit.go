@@ -1,14 +1,14 @@
 package v1
 
 import (
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // AuditCheck answers GET /api/v1/audit/check.
 type AuditCheck struct {
-	Logs     []chain.Extent `json:"logs" nullable:"false" doc:"state of each log on the leader"`
-	Replicas []AuditReplica `json:"replicas" nullable:"false"`
+	Logs     []auditlog.Extent `json:"logs" nullable:"false" doc:"state of each log on the leader"`
+	Replicas []AuditReplica    `json:"replicas" nullable:"false"`
 }
 
 // AuditReplica is one copy of the audit log.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sluice-iot/sluice/shard/device/targets"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 )
 
 // Limits of the routes of commands.
@@ -36,7 +36,7 @@ type CommandRequest struct {
 // FleetCommandRequest is the body of POST /api/v1/commands.
 type FleetCommandRequest struct {
 	CommandRequest
-	Targets targets.Set `json:"targets"`
+	Targets targetspec.Set `json:"targets"`
 }
 
 // NewCommandID returns an id that no other command has. It has the form of a UUID, as devices built for AWS expect it.

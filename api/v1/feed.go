@@ -1,9 +1,6 @@
 package v1
 
 import (
-	"math"
-
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -25,19 +22,6 @@ type FeedRecord struct {
 	Score    float32           `json:"score" example:"0.13"`
 	Quality  telemetry.Quality `json:"quality,omitempty" doc:"bit set, as in a reading"`
 	Received Time              `json:"received"`
-}
-
-// FeedRecordOf returns the wire form of a record.
-func FeedRecordOf(r *store.Record) FeedRecord {
-	key := telemetry.ParseKey(r.Sensor)
-	out := FeedRecord{
-		ID: r.ID(), Device: r.Device, Time: Time(r.Time), Sensor: key.Sensor, Value: Float(r.Value), Status: key.Status,
-		Score: r.Score, Quality: r.Quality | key.Quality(), Received: Time(r.Received),
-	}
-	if key.IsText {
-		out.Value, out.Text = Float(math.NaN()), new(key.Text)
-	}
-	return out
 }
 
 // FeedPage answers GET /api/v1/feed/consumers/{name}/records.

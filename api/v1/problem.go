@@ -5,15 +5,14 @@ import (
 
 	"github.com/sluice-iot/sluice/api/v1/apitype"
 	"github.com/sluice-iot/sluice/api/v1/reply"
-	"github.com/sluice-iot/sluice/shard/device"
 )
 
 // Errors a Backend returns, wrapped with what it was doing; everything else is
 // answered with 500 and logged. context.DeadlineExceeded and
 // store.ErrUnavailable count as ErrUnavailable.
 var (
-	ErrNotFound    = device.ErrNotFound     // 404
-	ErrInvalid     = device.ErrInvalid      // 400; the text is shown to the user
+	ErrNotFound    = apitype.ErrNotFound    // 404
+	ErrInvalid     = apitype.ErrInvalid     // 400; the text is shown to the user
 	ErrConflict    = apitype.ErrConflict    // 409; the text is shown to the user
 	ErrUnavailable = apitype.ErrUnavailable // 503 with Retry-After
 	// ErrPrecondition answers a write under a precondition that did not hold.

@@ -4,20 +4,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Security answers GET /api/v1/security.
 type Security struct {
 	Closed       bool                 `json:"closed" doc:"every listener of every node requires credentials"`
-	Anonymous    auth.Role            `json:"anonymous" doc:"the most that any node grants to HTTP requests without credentials"`
+	Anonymous    rbac.Role            `json:"anonymous" doc:"the most that any node grants to HTTP requests without credentials"`
 	DeviceLogins string               `json:"device_logins" enum:"off,learn,required"`
-	Nodes        map[string]auth.Role `json:"nodes" doc:"what each reachable node grants, which its http.auth.anonymous can restrict further"`
+	Nodes        map[string]rbac.Role `json:"nodes" doc:"what each reachable node grants, which its http.auth.anonymous can restrict further"`
 }
 
 // SecurityRequest is the body of POST /api/v1/security/open.
 type SecurityRequest struct {
-	Anonymous auth.Role `json:"anonymous" enum:"telemetry,viewer,operator,admin"`
+	Anonymous rbac.Role `json:"anonymous" enum:"telemetry,viewer,operator,admin"`
 }
 
 // Lockouts answers GET /api/v1/security/lockouts.

@@ -3,14 +3,14 @@ package v1
 import (
 	"encoding/json"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // SettingKind describes a kind of setting that can be applied and exported.
 type SettingKind struct {
 	Name     string    `json:"name" example:"rule"`
-	Role     auth.Role `json:"role" doc:"role that may change it"`
-	ReadRole auth.Role `json:"read_role" doc:"role that may export it"`
+	Role     rbac.Role `json:"role" doc:"role that may change it"`
+	ReadRole rbac.Role `json:"read_role" doc:"role that may export it"`
 	Single   bool      `json:"single,omitempty" doc:"a cluster has at most one, named default"`
 	Text     bool      `json:"text,omitempty" doc:"spec is a string with a YAML document"`
 	Secrets  []string  `json:"secrets,omitempty" doc:"fields of spec that take references: {env: NAME}, {file: PATH} or {value: TEXT}"`

@@ -14,12 +14,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/bench"
 	"github.com/sluice-iot/sluice/bench/report"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // JobsConfig of a job for a fleet.
@@ -139,7 +139,7 @@ func (j *Jobs) measure(ctx context.Context, c *devcluster.Cluster, cl *client.Cl
 	})
 	all.Go(func() error {
 		defer close(over)
-		spec := jobspec.Spec{ID: jobName, Targets: targets.Set{Where: `attributes.model = "lamp"`}, Document: []byte(`{"operation":"install","url":"https://updates.example/lamp-1.2.0.bin"}`)}
+		spec := jobspec.Spec{ID: jobName, Targets: targetspec.Set{Where: `attributes.model = "lamp"`}, Document: []byte(`{"operation":"install","url":"https://updates.example/lamp-1.2.0.bin"}`)}
 		if _, err := cl.CreateJob(working, spec); err != nil {
 			return err
 		}

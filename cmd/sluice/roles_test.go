@@ -17,6 +17,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
 	"github.com/sluice-iot/sluice/internal/auth"
@@ -111,11 +112,11 @@ var asked = map[string]string{
 // rolesAsked is a guard that gives everybody one role, and remembers whether that was too little.
 type rolesAsked struct {
 	mu      sync.Mutex
-	role    auth.Role
-	refused auth.Role // what was needed
+	role    rbac.Role
+	refused rbac.Role // what was needed
 }
 
-func (g *rolesAsked) Allow(_ *http.Request, need auth.Role) *httpauth.Refusal {
+func (g *rolesAsked) Allow(_ *http.Request, need rbac.Role) *httpauth.Refusal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.role.May(need) {
@@ -127,11 +128,11 @@ func (g *rolesAsked) Allow(_ *http.Request, need auth.Role) *httpauth.Refusal {
 
 func (g *rolesAsked) Who(*http.Request) auth.Principal { return auth.Principal{} }
 
-func (g *rolesAsked) Require(r *http.Request, need auth.Role) *httpauth.Refusal {
+func (g *rolesAsked) Require(r *http.Request, need rbac.Role) *httpauth.Refusal {
 	return g.Allow(r, need)
 }
 
-func (g *rolesAsked) Scope(*http.Request) *auth.Scope { return nil }
+func (g *rolesAsked) Scope(*http.Request) *rbac.Scope { return nil }
 
 func (g *rolesAsked) Prepare(r *http.Request, _ int64) *http.Request { return r }
 
@@ -170,7 +171,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	for _, leaf := range kong.Must(&root.Commands{}).Model.Leaves(false) {
 		name := leaf.Path()
 		name = strings.Join(slices.DeleteFunc(strings.Fields(name), func(s string) bool { return strings.ContainsAny(s, "<[=") }), " ")
-		role := auth.Role(leaf.Tag.Get("role"))
+		role := rbac.Role(leaf.Tag.Get("role"))
 		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "api" }) {
 			if role != "" {
 				t.Errorf("%s asks no API, and names the role %s", name, role)
@@ -182,7 +183,7 @@ func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 			t.Errorf("%q names the role %q, and has arguments in this test: %v; it needs both", name, role, known)
 			continue
 		}
-		for _, has := range auth.Roles {
+		for _, has := range rbac.Roles {
 			if args == "-" {
 				break
 			}

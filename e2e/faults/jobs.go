@@ -14,12 +14,12 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/bench/mqtt"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -212,14 +212,14 @@ func killUnderJobs(ctx context.Context, r *Run) error {
 	for i := range stagedOf {
 		absent = append(absent, fmt.Sprintf("absent-%d", i))
 	}
-	staged := jobspec.Spec{ID: "staged", Targets: targets.Set{IDs: absent}, Rate: jobspec.Rate{PerMinute: stagedRate}, Stages: []jobspec.Stage{{Devices: stagedHold}}}
+	staged := jobspec.Spec{ID: "staged", Targets: targetspec.Set{IDs: absent}, Rate: jobspec.Rate{PerMinute: stagedRate}, Stages: []jobspec.Stage{{Devices: stagedHold}}}
 	if err := r.createJob(ctx, staged); err != nil {
 		return err
 	}
 	killed, turns, made := make(chan error, 1), make(chan struct{}), 0
 	working.Go(func() { killed <- r.killRollouts(lives, turns) })
 	for ; len(killed) == 0; made++ {
-		if err := r.createJob(ctx, jobspec.Spec{ID: jobID(made), Targets: targets.Set{IDs: ids}, Retries: jobspec.Retries{Failed: 1}}); err != nil {
+		if err := r.createJob(ctx, jobspec.Spec{ID: jobID(made), Targets: targetspec.Set{IDs: ids}, Retries: jobspec.Retries{Failed: 1}}); err != nil {
 			return err
 		}
 		select {

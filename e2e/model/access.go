@@ -7,7 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // accessKind is the scope of a token.
@@ -20,9 +20,9 @@ func (w *writer) writeAccess(ctx context.Context) error {
 	}
 	w.hasToken = true
 	name := fmt.Sprint("team-", w.unique())
-	scope := &auth.Scope{Allow: []auth.Permission{auth.PermitRead}, Groups: []string{name}}
+	scope := &rbac.Scope{Allow: []rbac.Permission{rbac.PermitRead}, Groups: []string{name}}
 	return w.set(ctx, key{accessKind, "", name}, fmt.Sprint(scope), func(ctx context.Context, cl *client.Client) error {
-		_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Viewer, Expires: "3000d", Scope: scope})
+		_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: rbac.Viewer, Expires: "3000d", Scope: scope})
 		if errors.Is(err, v1.ErrInvalid) { // an earlier attempt has created it
 			return nil
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/shard/device/targets"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 )
 
 // jobKind is the status of a job together with that of its executions, which are in other shards.
@@ -31,7 +31,7 @@ func (w *writer) writeJob(ctx context.Context) error {
 	n := w.unique()
 	spec := jobspec.Spec{
 		ID: fmt.Sprintf("job-%06d", n), Document: []byte(`{"operation":"reboot"}`),
-		Targets: targets.Set{IDs: []string{fmt.Sprint("agent-", n, "a"), fmt.Sprint("agent-", n, "b")}},
+		Targets: targetspec.Set{IDs: []string{fmt.Sprint("agent-", n, "a"), fmt.Sprint("agent-", n, "b")}},
 	}
 	return w.set(ctx, key{kind: jobKind, name: spec.ID}, jobQueued, func(ctx context.Context, cl *client.Client) error {
 		_, err := cl.CreateJob(ctx, spec)

@@ -4,41 +4,14 @@
 // below it: internal/auth/token, internal/auth/jwt, and internal/auth/httpauth, which puts them together for HTTP requests.
 package auth
 
-// Principal is who acts: a person, a program or a device.
-type Principal struct {
-	Name       string // "" is nobody in particular
-	Role       Role   // over HTTP and with the command line
-	Credential string // what kind has proven it: "token", "jwt", "certificate"; "" if nobody asked
-	Scope      *Scope // restricts the role; nil: all of it applies
-}
-
-// Role is what people and programs may do.
-type Role string
-
-// The roles. What a route asks for is one of them, too; Anybody is for routes alone, None for principals alone.
-const (
-	None      Role = "none"
-	Telemetry Role = "telemetry" // sends telemetry, and sees nothing
-	Viewer    Role = "viewer"    // sees everything but credentials
-	Operator  Role = "operator"  // also sends telemetry, and does what daily work needs
-	Admin     Role = "admin"     // also changes the cluster, and who may do what
-	Anybody   Role = "anybody"
+import (
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
-// Roles are those that somebody can have, the least first.
-var Roles = []Role{None, Telemetry, Viewer, Operator, Admin}
-
-// May reports whether the role is enough for what needs another one. Nothing is enough for a role that is not known.
-func (r Role) May(need Role) bool {
-	switch need {
-	case Anybody:
-		return true
-	case Telemetry, Viewer:
-		return r == need || r == Operator || r == Admin
-	case Operator:
-		return r == Operator || r == Admin
-	case Admin:
-		return r == Admin
-	}
-	return false
+// Principal is who acts: a person, a program or a device.
+type Principal struct {
+	Name       string      // "" is nobody in particular
+	Role       rbac.Role   // over HTTP and with the command line
+	Credential string      // what kind has proven it: "token", "jwt", "certificate"; "" if nobody asked
+	Scope      *rbac.Scope // restricts the role; nil: all of it applies
 }

@@ -1,18 +1,22 @@
 package auth
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+)
 
 func TestRolesIncludeOthers(t *testing.T) {
-	want := map[Role]string{ // by what is needed: yes or no for none, telemetry, viewer, operator, admin
-		Anybody: "yyyyy", Telemetry: "nynyy", Viewer: "nnyyy", Operator: "nnnyy", Admin: "nnnny", None: "nnnnn", "": "nnnnn", "root": "nnnnn",
+	want := map[rbac.Role]string{ // by what is needed: yes or no for none, telemetry, viewer, operator, admin
+		rbac.Anybody: "yyyyy", rbac.Telemetry: "nynyy", rbac.Viewer: "nnyyy", rbac.Operator: "nnnyy", rbac.Admin: "nnnny", rbac.None: "nnnnn", "": "nnnnn", "root": "nnnnn",
 	}
 	for need, answers := range want {
-		for i, r := range Roles {
+		for i, r := range rbac.Roles {
 			if got := r.May(need); got != (answers[i] == 'y') {
 				t.Errorf("%s may what %q needs: %v", r, need, got)
 			}
 		}
-		if Role("").May(need) != (need == Anybody) || Role("root").May(need) != (need == Anybody) {
+		if rbac.Role("").May(need) != (need == rbac.Anybody) || rbac.Role("root").May(need) != (need == rbac.Anybody) {
 			t.Errorf("a role that is none may what %q needs", need)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/auth"
@@ -18,7 +19,7 @@ import (
 )
 
 func (c *Config) validateClosed(problem problems) {
-	if c.initClosed() && c.anonymousRole() != auth.None {
+	if c.initClosed() && c.anonymousRole() != rbac.None {
 		problem("cluster.init_closed", "requires http.auth.anonymous: none; remove it to allow anonymous requests")
 	}
 }
@@ -44,9 +45,9 @@ func (n *node) settleNewNode(ctx context.Context) error {
 }
 
 // anonymous returns the role of a request without credentials. The default role on loopback is only for local requests.
-func (n *node) anonymous(ctx context.Context) auth.Role {
+func (n *node) anonymous(ctx context.Context) rbac.Role {
 	if isForeign(ctx) && n.cfg.HTTP.Auth.Anonymous == "" && !n.access.Declared() {
-		return auth.None
+		return rbac.None
 	}
 	return n.access.Anonymous(ctx)
 }
@@ -72,7 +73,7 @@ func (n *node) accessNotices() []string {
 	effective.Auth.Anonymous = state.Granted()
 	notices := effective.open()
 	declared := access.Parse(accessCluster{n}.Document()).Declared
-	if state.Granted() != state.Configured && (state.Configured != auth.Admin || !declared) {
+	if state.Granted() != state.Configured && (state.Configured != rbac.Admin || !declared) {
 		notices = append(notices, fmt.Sprintf("the configured anonymous role is %s, but the cluster limits it to %s: see sluice cluster security --help", state.Configured, state.Limit))
 	}
 	return notices
@@ -81,13 +82,13 @@ func (n *node) accessNotices() []string {
 // guardDebug reads the stored limit, because the debug listener starts before the rest of the node.
 func (n *node) guardDebug(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if limit := access.Stored(n.cfg.Node.Data); limit.Declared && limit.Anonymous != auth.Admin || !isLocal(r) {
+		if limit := access.Stored(n.cfg.Node.Data); limit.Declared && limit.Anonymous != rbac.Admin || !isLocal(r) {
 			guard := n.httpGuard.Load()
 			if guard == nil {
 				http.Error(w, "the node is starting and cannot verify tokens yet", http.StatusServiceUnavailable)
 				return
 			}
-			if refusal := guard.Require(r, auth.Admin); refusal != nil {
+			if refusal := guard.Require(r, rbac.Admin); refusal != nil {
 				http.Error(w, refusal.Text, refusal.Status)
 				return
 			}
@@ -146,7 +147,7 @@ func (c accessCluster) Replace(ctx context.Context, previous string, next access
 	})
 	if err == nil {
 		c.n.audit.Record(audit.Act{
-			Who:     auth.Principal{Name: "http.auth.anonymous", Role: auth.Admin, Credential: "configuration"},
+			Who:     auth.Principal{Name: "http.auth.anonymous", Role: rbac.Admin, Credential: "configuration"},
 			Action:  "limit-anonymous",
 			Details: map[string]string{"anonymous": string(next.Anonymous)},
 		}, nil)

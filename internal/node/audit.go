@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
@@ -85,7 +86,7 @@ func (n *node) credentialChanged(c *credentials.Change) {
 // beginRecovery records that somebody makes a stopped node go on alone. It is sent when the node has started.
 func (n *node) beginRecovery(r recovery.Request) (end func(error), err error) {
 	log := audit.OpenEncrypted(n.logger, vfs.OS{}, filepath.Join(n.cfg.Node.Data, "audit"), string(n.identity.Node()), n.keyring)
-	who := auth.Principal{Role: auth.Admin, Credential: "data directory"}
+	who := auth.Principal{Role: rbac.Admin, Credential: "data directory"}
 	if u, err := user.Current(); err == nil {
 		who.Name = u.Username
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/auth/webhook"
@@ -112,7 +112,7 @@ func (n *node) mappingInForce(section string, own *httpauth.ClaimMapping) *httpa
 }
 
 // certificatesInForce returns own, unless the cluster has other values.
-func (n *node) certificatesInForce(own map[string]auth.Role) map[string]auth.Role {
+func (n *node) certificatesInForce(own map[string]rbac.Role) map[string]rbac.Role {
 	const key = sectionCertificates + ".certificates"
 	if n.granting.Differs(sectionCertificates, key) == "" {
 		return own

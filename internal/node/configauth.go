@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
@@ -17,7 +17,7 @@ import (
 type HTTPAuthConfig struct {
 	// Role of unauthenticated requests: `none`, `telemetry`, `viewer`, `operator` or `admin`. Health checks and
 	// `/openapi.json` are always public. The [cluster's limit](../guides/security.md#closed-clusters) applies as well.
-	Anonymous auth.Role `yaml:"anonymous" zero:"none, or admin on loopback while no login is configured"`
+	Anonymous rbac.Role `yaml:"anonymous" zero:"none, or admin on loopback while no login is configured"`
 	// Static admin token of at least 24 random characters, for installers. It works before the cluster exists and does
 	// not expire.
 	AdminToken string `yaml:"admin_token" zero:"none"`
@@ -70,7 +70,7 @@ func (c *HTTPJWTConfig) verifier() jwt.Config {
 
 func (c *HTTPConfig) validateAuth(problem problems) {
 	a := &c.Auth
-	if a.Anonymous != "" && !slices.Contains(auth.Roles, a.Anonymous) {
+	if a.Anonymous != "" && !slices.Contains(rbac.Roles, a.Anonymous) {
 		problem("http.auth.anonymous", "invalid role %q: use none, telemetry, viewer, operator or admin", a.Anonymous)
 	}
 	for _, t := range [][2]string{{"admin_token", a.AdminToken}, {"viewer_token", a.ViewerToken}} {
@@ -128,21 +128,21 @@ func readToken(key, path string, secret *string) error {
 }
 
 // grants reads a list of NAME=ROLE.
-func grants(list []string) (map[string]auth.Role, error) {
-	out := map[string]auth.Role{}
+func grants(list []string) (map[string]rbac.Role, error) {
+	out := map[string]rbac.Role{}
 	for _, one := range list {
 		i := strings.LastIndexByte(one, '=')
-		if i < 1 || !slices.Contains(auth.Roles, auth.Role(one[i+1:])) {
+		if i < 1 || !slices.Contains(rbac.Roles, rbac.Role(one[i+1:])) {
 			return nil, fmt.Errorf("invalid role mapping %q: use the form alice=admin; the roles are telemetry, viewer, operator and admin", one)
 		}
-		out[one[:i]] = auth.Role(one[i+1:])
+		out[one[:i]] = rbac.Role(one[i+1:])
 	}
 	return out, nil
 }
 
 // open says what everybody may do with the API, and how to change that.
 func (c *HTTPConfig) open() []string {
-	if !c.Auth.Anonymous.May(auth.Operator) {
+	if !c.Auth.Anonymous.May(rbac.Operator) {
 		return nil
 	}
 	who := "who can reach it"

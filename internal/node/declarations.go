@@ -6,10 +6,10 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	wideview "github.com/sluice-iot/sluice/internal/features/views"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/store/postgres"
 )
 
@@ -72,7 +72,7 @@ func (n *node) declareInDatabase(ctx context.Context, list []sensor.Declaration,
 		if _, done := selected[d.Devices]; done || d.Devices == "" {
 			continue
 		}
-		ids, err := n.router.Targets(ctx, targets.Set{Where: d.Devices})
+		ids, err := n.router.Targets(ctx, targetspec.Set{Where: d.Devices})
 		if err != nil {
 			return fmt.Errorf("select the devices of sensor %q: %w", d.Sensor, err)
 		}
@@ -82,7 +82,7 @@ func (n *node) declareInDatabase(ctx context.Context, list []sensor.Declaration,
 		if view.Devices == "" {
 			continue
 		}
-		ids, err := n.router.Targets(ctx, targets.Set{Where: view.Devices})
+		ids, err := n.router.Targets(ctx, targetspec.Set{Where: view.Devices})
 		if err != nil {
 			return fmt.Errorf("select the devices of view %q: %w", name, err)
 		}

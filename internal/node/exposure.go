@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/snapfile"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/features/identity/access"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
@@ -98,14 +98,14 @@ func (c *Config) opensDevices() bool { return c.Cluster.InitClosed != nil && !*c
 func (c *Config) initClosed() bool { return c.Cluster.InitClosed != nil && *c.Cluster.InitClosed }
 
 // anonymousRole returns http.auth.anonymous or its default.
-func (c *Config) anonymousRole() auth.Role {
+func (c *Config) anonymousRole() rbac.Role {
 	switch {
 	case c.HTTP.Auth.Anonymous != "":
 		return c.HTTP.Auth.Anonymous
 	case c.initClosed() || c.apiNeedsLogin() != "":
-		return auth.None
+		return rbac.None
 	}
-	return auth.Admin
+	return rbac.Admin
 }
 
 // beginsClosed reports for whom a cluster that this node creates requires credentials.
@@ -117,7 +117,7 @@ func (c *Config) beginsClosed() (people, devices bool) {
 	switch c.HTTP.Auth.Anonymous {
 	case "":
 		people = exposed || c.apiNeedsLogin() != ""
-	case auth.None:
+	case rbac.None:
 		people = exposed
 	}
 	return people, people && exposed || c.devicesNeedLogin() != ""
@@ -131,7 +131,7 @@ func (c *Config) checkOpenByDefault() error {
 	}
 	var errs []error
 	limit := access.Stored(c.Node.Data)
-	if reason := c.apiNeedsLogin(); reason != "" && c.HTTP.Auth.Anonymous == "" && !limit.Declared && limit.Anonymous != auth.None {
+	if reason := c.apiNeedsLogin(); reason != "" && c.HTTP.Auth.Anonymous == "" && !limit.Declared && limit.Anonymous != rbac.None {
 		errs = append(errs, fmt.Errorf("http.auth.anonymous: %s, but the API of this cluster is open by default. "+
 			"To keep it open, set http.auth.anonymous to %s. "+
 			"To close it, set http.auth.anonymous to none, and create tokens with %s",

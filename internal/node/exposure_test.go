@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 )
 
@@ -16,28 +16,28 @@ func TestNothingIsOpenUnlessTheConfigurationSaysSo(t *testing.T) {
 		mqtt = "mqtt.listen=10.0.0.1:1883 "
 	)
 	type access struct {
-		role            auth.Role
+		role            rbac.Role
 		people, devices bool
 	}
 	for settings, want := range map[string]access{
-		"":                                 {auth.Admin, false, false},
-		"http.listen=localhost:8080":       {auth.Admin, false, false},
-		"http.auth.anonymous=none":         {auth.None, false, false},
-		"cluster.init_closed=true":         {auth.None, true, true},
-		api:                                {auth.None, true, true},
-		api + "http.auth.anonymous=viewer": {auth.Viewer, false, false},
-		api + "cluster.init_closed=false":  {auth.None, true, false},
-		mqtt:                               {auth.Admin, true, true},
-		mqtt + "http.auth.anonymous=admin": {auth.Admin, false, true},
-		mqtt + "cluster.init_closed=false": {auth.Admin, false, false},
-		"coap.listen=0.0.0.0:5683":         {auth.Admin, true, true},
-		"mqtt.websocket.listen=:8083":      {auth.Admin, true, true},
-		"mqtt.auth.jwt.keys=keys.json":     {auth.Admin, false, true},
-		"mqtt.tls.client_ca=ca.pem":        {auth.Admin, false, true},
-		"http.auth.admin_token=secret":     {auth.None, true, false},
-		"http.auth.viewer_token=secret":    {auth.None, true, false},
-		"http.auth.oidc.issuer=https://id": {auth.None, true, false},
-		"http.auth.jwt.issuer=https://id":  {auth.None, true, false},
+		"":                                 {rbac.Admin, false, false},
+		"http.listen=localhost:8080":       {rbac.Admin, false, false},
+		"http.auth.anonymous=none":         {rbac.None, false, false},
+		"cluster.init_closed=true":         {rbac.None, true, true},
+		api:                                {rbac.None, true, true},
+		api + "http.auth.anonymous=viewer": {rbac.Viewer, false, false},
+		api + "cluster.init_closed=false":  {rbac.None, true, false},
+		mqtt:                               {rbac.Admin, true, true},
+		mqtt + "http.auth.anonymous=admin": {rbac.Admin, false, true},
+		mqtt + "cluster.init_closed=false": {rbac.Admin, false, false},
+		"coap.listen=0.0.0.0:5683":         {rbac.Admin, true, true},
+		"mqtt.websocket.listen=:8083":      {rbac.Admin, true, true},
+		"mqtt.auth.jwt.keys=keys.json":     {rbac.Admin, false, true},
+		"mqtt.tls.client_ca=ca.pem":        {rbac.Admin, false, true},
+		"http.auth.admin_token=secret":     {rbac.None, true, false},
+		"http.auth.viewer_token=secret":    {rbac.None, true, false},
+		"http.auth.oidc.issuer=https://id": {rbac.None, true, false},
+		"http.auth.jwt.issuer=https://id":  {rbac.None, true, false},
 	} {
 		cfg := defaultConfig()
 		if err := overlaySet(&cfg, strings.Fields(settings)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
@@ -27,8 +28,8 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.tokens.Give(c.AdminToken, auth.Admin)
-	n.tokens.Give(c.ViewerToken, auth.Viewer)
+	n.tokens.Give(c.AdminToken, rbac.Admin)
+	n.tokens.Give(c.ViewerToken, rbac.Viewer)
 	n.alarms.RegisterOwn(health.Coded(alarm.AccessKeyUnusable, n.tokens.KeyTroubles))
 	var issuer *jwt.Verifier
 	if c.JWT.Issuer != "" {
@@ -51,7 +52,7 @@ func (n *node) openGuard(ctx context.Context) (*httpauth.Guard, error) {
 			}
 			return n.people.Bearer(n.mappingInForce(sectionHTTPJWT, mapping), claims)
 		},
-		CurrentCertificates: func() map[string]auth.Role { return n.certificatesInForce(certificates) },
+		CurrentCertificates: func() map[string]rbac.Role { return n.certificatesInForce(certificates) },
 	}
 	if c.OIDC.Issuer != "" {
 		if err := n.openSignOn(&c.OIDC); err != nil {

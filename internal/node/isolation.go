@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/v1/alertapi"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
 	"github.com/sluice-iot/sluice/internal/features/backup/host"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // isolated reports whether the cluster is a copy for a rehearsal. The answer is final once the node has joined. Whatever
@@ -79,7 +79,7 @@ func (g guardedCommands) Send(ctx context.Context, spec *commandstate.Spec, time
 }
 
 // SendAll implements api.Commands.
-func (g guardedCommands) SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targets.Set) ([]string, []commandstate.Outcome, error) {
+func (g guardedCommands) SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targetspec.Set) ([]string, []commandstate.Outcome, error) {
 	if err := g.node.checkIsolation(); err != nil {
 		return nil, nil, err
 	}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -51,7 +51,7 @@ func (n *node) ready() error {
 		return fmt.Errorf("%d local replicas are still applying their log", replaying)
 	}
 	if t := n.storeAlarm(); t != "" {
-		return &server.ReadyButError{Cause: t}
+		return &apitype.ReadyButError{Cause: t}
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
 	"github.com/sluice-iot/sluice/internal/features/hold"
+	"github.com/sluice-iot/sluice/internal/features/retention"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -53,6 +54,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 	}
 	defer func() { err = errors.Join(err, n.stores.close()) }()
 	s := recovery.Node{
+		Amend:  pauseRetention,
 		Logger: logger, Identity: n.identity, Data: cfg.Node.Data, Meta: n.log.Group(meta.Group),
 		Shard: func(id telemetry.ShardID) shard.Log { return n.log.Group(rpc.GroupOf(id)) },
 		CheckStore: func(ctx context.Context, remembered string) (warning string, err error) {
@@ -115,4 +117,11 @@ func (n *node) shutOut() error {
 	}
 	n.fence.stopped = m
 	return err
+}
+
+// pauseRetention stops deletions, because the survivors may have outdated retention rules.
+func pauseRetention(m *meta.Stopped) {
+	if m.State.Settings[retention.Kind].Texts[retention.Kind] != "" {
+		m.SetDocument(retention.Kind, retention.Paused, retention.AfterRecovery)
+	}
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/broker"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
 )
 
@@ -27,7 +27,7 @@ func (c *Config) validateShared(problem problems) {
 		problem("shared.listen", "has no certificate: set mqtt.tls.cert and mqtt.tls.key to PEM files")
 	}
 	host, _, _ := net.SplitHostPort(c.Shared.Listen)
-	if !hostAddr(host).IsLoopback() && c.HTTP.Auth.Anonymous.May(auth.Operator) {
+	if !hostAddr(host).IsLoopback() && c.HTTP.Auth.Anonymous.May(rbac.Operator) {
 		problem("shared.listen", "would let anyone who can reach it change the cluster: create a token (sluice token create NAME --role admin), then set http.auth.anonymous to none")
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // UnevaluatedQuery selects devices for which a rule cannot be evaluated.
@@ -23,7 +23,7 @@ const rulesPath = "/api/v1/rules"
 
 func (s *Server) alertRuleRoutes(f Fleet) {
 	rules := scopedRules{f}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "rules", Method: http.MethodGet, Path: rulesPath, Summary: "List alert rules", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
 			queryParam("state", "false returns only the definitions, with counts of 0, which is faster", &huma.Schema{Type: huma.TypeBoolean}),
@@ -37,7 +37,7 @@ func (s *Server) alertRuleRoutes(f Fleet) {
 		list, err := rules.ListRules(ctx)
 		return v1.RuleList{Rules: notNil(list)}, err
 	})
-	c := collection{Server: s, path: rulesPath, noun: "rule", kind: "rule", role: auth.Operator, setVerb: "set"}
+	c := collection{Server: s, path: rulesPath, noun: "rule", kind: "rule", role: rbac.Operator, setVerb: "set"}
 	getRoute(c, rules.AlertRule)
 	setRoute(c, "Create or replace an alert rule", "", rules.SetRule)
 	deleteRoute(c, "Delete a rule and close its alerts", f.RemoveRule)
@@ -46,7 +46,7 @@ func (s *Server) alertRuleRoutes(f Fleet) {
 }
 
 func (s *Server) unevaluatedRoute(rules Fleet) {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "unevaluated-devices", Method: http.MethodGet, Path: rulesPath + "/{name}/unevaluated",
 		Summary: "List the devices for which a rule cannot be evaluated, by id", DefaultStatus: http.StatusOK,
 		Parameters: append([]*huma.Param{
@@ -67,7 +67,7 @@ func (s *Server) unevaluatedRoute(rules Fleet) {
 }
 
 func (s *Server) testRuleRoute(rules Fleet) {
-	receive(s, auth.Viewer, huma.Operation{
+	receive(s, rbac.Viewer, huma.Operation{
 		OperationID: "test-rule", Method: http.MethodPost, Path: rulesPath + "/test", Summary: "Evaluate a rule on stored readings",
 		Description: "Saves nothing and runs no actions. Devices are selected by their current attributes.", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, req *v1.RuleTestRequest) (v1.Backtest, error) {

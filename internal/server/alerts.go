@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/alerts"
 	"github.com/sluice-iot/sluice/internal/features/alerts/history"
 	"github.com/sluice-iot/sluice/store/alertquery"
@@ -34,24 +34,24 @@ const (
 func (s *Server) alertRoutes() {
 	const path = "/api/v1/alerts"
 	order := queryParam("order", "time (default) for newest first, or severity for most severe first, which needs open=true", stringSchema())
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "alerts", Method: http.MethodGet, Path: path, Summary: "List open and closed alerts",
 		Parameters: slices.Concat(alertParams(), []*huma.Param{order}, pageParams(v1.ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listAlerts)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "alert-summary", Method: http.MethodGet, Path: path + "/summary", Summary: "Count the open alerts",
 		Parameters: alertParams(), DefaultStatus: http.StatusOK,
 	}, s.summarizeAlerts)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "alert", Method: http.MethodGet, Path: path + "/{id}", Summary: "Get an alert",
 		Parameters: []*huma.Param{pathParam("id", "alert id")}, DefaultStatus: http.StatusOK,
 	}, s.getAlert)
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "acknowledge-alerts", Method: http.MethodPost, Path: path + "/ack",
 		Summary:    "Acknowledge alerts: record the user and stop further notifications until they close",
 		Parameters: alertParams(), MaxBodyBytes: ackBodyBytesMax,
 	}, s.acknowledgeAlerts)
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "mark-alerts-normal", Method: http.MethodPost, Path: path + "/normal",
 		Summary:    "Mark alerts as normal: close them as not recovered, and accept their state or mute their rule",
 		Parameters: alertParams(), MaxBodyBytes: ackBodyBytesMax,

@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -21,7 +21,7 @@ import (
 const normalPage = 1000
 
 func (s *Server) endAfterRoute() {
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "set-end-after", Method: http.MethodPut, Path: "/api/v1/anomalies/end-after",
 		Summary: "Set the time after which a steady critical anomaly ends as not recovered",
 	}, func(ctx context.Context, _ *params, req *v1.EndAfter) (v1.EndAfter, error) {

@@ -18,7 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -69,12 +69,12 @@ func (s *Server) attributeRoutes(mux *http.ServeMux) {
 	answer := func(description string) *huma.Response {
 		return &huma.Response{Description: description, Headers: etag, Content: map[string]*huma.MediaType{"application/json": {Schema: attributesSchema()}}}
 	}
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "attributes", Method: http.MethodGet, Path: "/api/v1/devices/{id}/attributes", Summary: "Get a device's attributes (linearizable read)",
 		Parameters: []*huma.Param{pathParam("id", "device"), header("If-None-Match", "return 304 if the attributes still have this entity tag")},
 		Responses:  map[string]*huma.Response{"200": answer("An object with string values"), "304": {Description: "Unchanged", Headers: etag}},
 	}, s.getAttributes)
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "put-attributes", Method: http.MethodPut, Path: "/api/v1/devices/{id}/attributes", Summary: "Replace all attributes of a device, optionally with a precondition",
 		Description: "Linearizable compare-and-set. With If-Match, the update succeeds only if the attributes still have that entity tag; with If-None-Match: *, only if the device does not exist. Otherwise the response is 412 and nothing changes. Without a precondition, the last PUT wins. An unknown device is created (201). Every successful PUT returns a new entity tag. A 503 response states whether the outcome is unknown; retrying with the same Idempotency-Key returns the original result.",
 		Parameters: []*huma.Param{

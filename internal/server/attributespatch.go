@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // patchAttempts bounds the retries while other writers, such as the device, change the attributes.
@@ -19,7 +19,7 @@ const patchAttempts = 10
 
 func (s *Server) patchAttributesRoute(mux *http.ServeMux) {
 	patch := &huma.Schema{Type: huma.TypeObject, AdditionalProperties: &huma.Schema{Type: huma.TypeString, Nullable: true}}
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "patch-attributes", Method: http.MethodPatch, Path: "/api/v1/devices/{id}/attributes",
 		Summary:     "Change some attributes of a device, and keep the others",
 		Description: "A JSON merge patch: a string sets an attribute, and null removes it. An unknown device is created.",

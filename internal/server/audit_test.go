@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -78,7 +78,7 @@ func (a *trail) records(l chain.Log) (out []audit.Record) {
 func TestEveryChangeIsRecorded(t *testing.T) {
 	n, secrets, a := recordedNode(t)
 	want := 0
-	for _, role := range []auth.Role{auth.Operator, auth.Admin} {
+	for _, role := range []rbac.Role{rbac.Operator, rbac.Admin} {
 		for _, route := range strings.Split(needed[role], ",") {
 			method, path, _ := strings.Cut(strings.TrimSpace(route), " ")
 			if method == http.MethodGet || path == "/api/v1/feed/consumers/{name}/commit" { // commits are data
@@ -86,25 +86,25 @@ func TestEveryChangeIsRecorded(t *testing.T) {
 			}
 			want++
 			path = strings.NewReplacer("{id}", "x%2Fy", "{name}", "x%2Fy", "{sensor}", "x%2Fy", "{credential}", "c", "{command}", "c", "{job}", "x%2Fy", "{version}", "1").Replace(path)
-			code := n.answers(method, path, secrets[auth.Admin])
+			code := n.answers(method, path, secrets[rbac.Admin])
 			got := a.records(chain.Acts)
 			if len(got) != want {
 				t.Fatalf("%s %s (%d): %d records, want %d", method, path, code, len(got), want)
 			}
 			r := got[want-1]
-			if r.Who != "admin" || r.Role != auth.Admin || r.Credential != "token" || r.From != "127.0.0.1" || r.Action == "" || strings.Contains(path, "x%2Fy") != strings.HasPrefix(r.Target, "x/y") || r.Outcome == audit.Unknown {
+			if r.Who != "admin" || r.Role != rbac.Admin || r.Credential != "token" || r.From != "127.0.0.1" || r.Action == "" || strings.Contains(path, "x%2Fy") != strings.HasPrefix(r.Target, "x/y") || r.Outcome == audit.Unknown {
 				t.Errorf("%s %s: %+v", method, path, r)
 			}
 		}
 	}
-	n.answers("GET", "/api/v1/tokens", secrets[auth.Admin])
-	n.answers("POST", "/api/v1/telemetry", secrets[auth.Admin])
+	n.answers("GET", "/api/v1/tokens", secrets[rbac.Admin])
+	n.answers("POST", "/api/v1/telemetry", secrets[rbac.Admin])
 	if got := a.records(chain.Acts); len(got) != want {
 		t.Errorf("%+v changes nothing that administrators answer for", got[want:])
 	}
 }
 
-func recordedNode(t *testing.T) (*node, map[auth.Role]string, *trail) {
+func recordedNode(t *testing.T) (*node, map[rbac.Role]string, *trail) {
 	a := newTrail(t)
 	n, secrets, _ := guardedWith(t, server.Config{}, func(b *server.Backend) { b.Audit = a.log })
 	return n, secrets, a
@@ -112,7 +112,7 @@ func recordedNode(t *testing.T) (*node, map[auth.Role]string, *trail) {
 
 func TestRecordsSayWhatWasWantedAndWhy(t *testing.T) {
 	n, secrets, a := recordedNode(t)
-	as := []string{"Authorization", "Bearer " + secrets[auth.Admin]}
+	as := []string{"Authorization", "Bearer " + secrets[rbac.Admin]}
 	n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), as...)
 	n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":"many"}`), as...)
 	n.do("POST", "/api/v1/nodes/nowhere/evict", nil, as...)
@@ -139,7 +139,7 @@ func TestRecordsSayWhatWasWantedAndWhy(t *testing.T) {
 	}
 	n.do("GET", "/api/v1/status", nil)
 	n.do("GET", "/api/v1/status", nil, "Authorization", "Bearer PLANTED")
-	n.do("GET", "/api/v1/tokens", nil, "Authorization", "Bearer "+secrets[auth.Viewer])
+	n.do("GET", "/api/v1/tokens", nil, "Authorization", "Bearer "+secrets[rbac.Viewer])
 	refused := a.records(chain.Refusals)
 	if len(refused) != 2 || refused[0].Who != "" || refused[1].Who != "viewer" || refused[1].Target != "GET /api/v1/tokens" {
 		t.Errorf("%+v", refused)
@@ -154,8 +154,8 @@ func TestNothingIsDoneThatCannotBeRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	wantProblem(t, n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), "Authorization", "Bearer "+secrets[auth.Admin]), 503, "try another node")
-	if r := n.get("/api/v1/status", "Authorization", "Bearer "+secrets[auth.Viewer]); r.status != 200 {
+	wantProblem(t, n.do("PUT", "/api/v1/cluster/replicas", strings.NewReader(`{"replicas":5}`), "Authorization", "Bearer "+secrets[rbac.Admin]), 503, "try another node")
+	if r := n.get("/api/v1/status", "Authorization", "Bearer "+secrets[rbac.Viewer]); r.status != 200 {
 		t.Errorf("looking on: %d", r.status)
 	}
 }

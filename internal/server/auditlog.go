@@ -11,7 +11,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
@@ -19,9 +20,9 @@ import (
 // AuditLog is what the cluster keeps of who did what.
 type AuditLog interface {
 	// AuditLines passes records to each, as lines of JSON.
-	AuditLines(ctx context.Context, s chain.Selection, each func(line []byte) error) error
+	AuditLines(ctx context.Context, s auditlog.Selection, each func(line []byte) error) error
 	// VerifyAudit has all replicas compute the chains again, up to a position: the newest record where it names none.
-	VerifyAudit(ctx context.Context, upTo chain.Position) (v1.AuditCheck, error)
+	VerifyAudit(ctx context.Context, upTo auditlog.Position) (v1.AuditCheck, error)
 	// AuditLimits say how much is kept, and SetAuditLimits changes that.
 	AuditLimits(ctx context.Context) (v1.AuditLimits, error)
 	SetAuditLimits(ctx context.Context, l v1.AuditLimits) error
@@ -32,7 +33,7 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 		return
 	}
 	const path = "/api/v1/audit"
-	s.plain(mux, auth.Admin, huma.Operation{
+	s.plain(mux, rbac.Admin, huma.Operation{
 		OperationID: "audit", Method: http.MethodGet, Path: path, Summary: "Read the audit log",
 		Description: "One JSON line per record, exactly as written, in approximate time order. Each record contains the SHA-256 of the previous line in its log.",
 		Parameters: append([]*huma.Param{
@@ -43,7 +44,7 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 		}, periodParams()...),
 		Responses: map[string]*huma.Response{"200": {Description: "Audit records", Content: map[string]*huma.MediaType{"application/x-ndjson": {Schema: stringSchema()}}}},
 	}, s.getAudit)
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "check-audit", Method: http.MethodGet, Path: path + "/check", Summary: "Verify the audit log's hash chain on all replicas",
 		Parameters:    []*huma.Param{queryParam("at", "records whose hashes to return, such as acts:812,refusals:95; default: the newest", stringSchema())},
 		DefaultStatus: http.StatusOK,
@@ -56,11 +57,11 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 		out.Logs, out.Replicas = notNil(out.Logs), notNil(out.Replicas)
 		return out, err
 	})
-	register(s, auth.Admin, huma.Operation{OperationID: "audit-limits", Method: http.MethodGet, Path: path + "/limits", Summary: "Get audit log retention limits", DefaultStatus: http.StatusOK},
+	register(s, rbac.Admin, huma.Operation{OperationID: "audit-limits", Method: http.MethodGet, Path: path + "/limits", Summary: "Get audit log retention limits", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.AuditLimits, error) {
 			return s.backend.AuditLog.AuditLimits(ctx)
 		})
-	receive(s, auth.Admin, huma.Operation{OperationID: "set-audit-limits", Method: http.MethodPut, Path: path + "/limits", Summary: "Set audit log retention limits", DefaultStatus: http.StatusOK},
+	receive(s, rbac.Admin, huma.Operation{OperationID: "set-audit-limits", Method: http.MethodPut, Path: path + "/limits", Summary: "Set audit log retention limits", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, l *v1.AuditLimits) (v1.AuditLimits, error) {
 			if err := s.backend.AuditLog.SetAuditLimits(ctx, *l); err != nil {
 				return v1.AuditLimits{}, err
@@ -70,7 +71,7 @@ func (s *Server) auditRoutes(mux *http.ServeMux) {
 }
 
 func (s *Server) getAudit(w http.ResponseWriter, r *http.Request, p *params) error {
-	q := chain.Selection{Log: p.query.Get("log"), Who: p.query.Get("who"), Action: p.query.Get("action")}
+	q := auditlog.Selection{Log: p.query.Get("log"), Who: p.query.Get("who"), Action: p.query.Get("action")}
 	if _, ok := chain.LogOf(q.Log); !ok && q.Log != "" {
 		p.problem("invalid log %q: use acts, devices or refusals", q.Log)
 	}

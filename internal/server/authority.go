@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Authority issues the certificates of nodes and devices.
@@ -30,11 +30,11 @@ func (s *Server) authorityRoutes() {
 		return
 	}
 	const path = "/api/v1/authority"
-	register(s, auth.Viewer, huma.Operation{OperationID: "authority", Method: http.MethodGet, Path: path, Summary: "Get the cluster's certificate authority (CA)", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "authority", Method: http.MethodGet, Path: path, Summary: "Get the cluster's certificate authority (CA)", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.AuthorityInfo, error) {
 			return s.backend.Authority.Authority(ctx)
 		})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "create-authority", Method: http.MethodPost, Path: path, Summary: "Create or import the cluster CA", DefaultStatus: http.StatusCreated,
 	}, func(ctx context.Context, req *v1.AuthorityRequest) (v1.AuthorityInfo, error) {
 		if err := s.backend.Authority.CreateAuthority(ctx, *req); err != nil {
@@ -42,7 +42,7 @@ func (s *Server) authorityRoutes() {
 		}
 		return s.backend.Authority.Authority(ctx)
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "replace-authority", Method: http.MethodPost, Path: path + "/replacement", Summary: "Run one step of a CA rotation", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, req *v1.ReplacementRequest) (v1.AuthorityInfo, error) {
 		if err := s.checkGateways(ctx, req); err != nil {
@@ -53,7 +53,7 @@ func (s *Server) authorityRoutes() {
 		}
 		return s.backend.Authority.Authority(ctx)
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "invite", Method: http.MethodPost, Path: "/api/v1/invitations", Summary: "Create a single-use join token for a new node", DefaultStatus: http.StatusCreated,
 	}, func(ctx context.Context, req *v1.InvitationRequest) (v1.Invitation, error) {
 		return s.backend.Authority.Invite(ctx, *req)

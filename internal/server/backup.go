@@ -13,8 +13,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -77,7 +77,7 @@ func (s *Server) backupRoutes(mux *http.ServeMux) {
 		for _, name := range route.query {
 			op.Parameters = append(op.Parameters, queryParam(name, "see the description", stringSchema()))
 		}
-		s.plain(mux, auth.Admin, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+		s.plain(mux, rbac.Admin, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 			if r.Method == http.MethodGet {
 				note(r)
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -45,7 +45,7 @@ func (s *Server) clientRoutes() {
 	ids := queryParam("id", "only the client with this id; can be repeated up to 1,000 times, and excludes other parameters", &huma.Schema{Type: huma.TypeArray, Items: stringSchema()})
 	ids.Explode = new(true)
 	boolean := &huma.Schema{Type: huma.TypeBoolean}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "clients", Method: http.MethodGet, Path: "/api/v1/clients", Summary: "List connected MQTT clients and persistent sessions, ordered by id",
 		Parameters: slices.Concat([]*huma.Param{
 			queryParam("connected", "filter by connection state", boolean),
@@ -59,12 +59,12 @@ func (s *Server) clientRoutes() {
 		}, pageParams(v1.ClientsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listClients)
 	one := []*huma.Param{pathParam("id", "URL-encoded client id")}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "client", Method: http.MethodGet, Path: "/api/v1/clients/{id}", Summary: "Get an MQTT client with its subscriptions and will",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.MQTTClient, error) {
 		client, err := s.backend.Clients.Client(ctx, p.path("id"))
-		if will := client.Will; will != nil && !s.granted(infoOf(ctx).request, auth.PermitWatch) {
+		if will := client.Will; will != nil && !s.granted(infoOf(ctx).request, rbac.PermitWatch) {
 			will.Payload = ""
 			will.Encoding = ""
 			will.PayloadHidden = true
@@ -77,11 +77,11 @@ func (s *Server) clientRoutes() {
 			return v1.Disconnected{ID: p.path("id"), Connected: was, Ended: end}, err
 		}
 	}
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "disconnect-client", Method: http.MethodPost, Path: "/api/v1/clients/{id}/disconnect", Summary: "Disconnect an MQTT client, keeping its persistent session",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, disconnect(false))
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "end-client", Method: http.MethodDelete, Path: "/api/v1/clients/{id}", Summary: "Disconnect an MQTT client and delete its session, subscriptions and queued messages",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, disconnect(true))

@@ -12,7 +12,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/shard/device/targets"
@@ -24,7 +25,7 @@ type Commands interface {
 	// Send returns the command of the id that the device has afterwards, nil if it has none.
 	Send(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, device string) (commandstate.Outcome, *commandstate.Command, error)
 	// SendAll returns the devices that the set selects, and the outcome of each.
-	SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targets.Set) ([]string, []commandstate.Outcome, error)
+	SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targetspec.Set) ([]string, []commandstate.Outcome, error)
 	List(ctx context.Context, q commandstate.Selection) ([]*commandstate.Command, error)
 	// Cancel returns the command as it is afterwards, nil if there is none.
 	Cancel(ctx context.Context, device, id string, force bool) (*commandstate.Command, error)
@@ -64,13 +65,13 @@ func (s *Server) commandRoutes() {
 		OperationID: "send-fleet-command", Method: http.MethodPost, Path: all, Summary: "Send a command to devices selected by id, group or filter expression",
 		Description: "Resending with the same id reaches only devices that do not have the command yet. Returns 200 if there are none.", Parameters: []*huma.Param{wait, key}, MaxBodyBytes: fleetBodyBytesMax,
 	}, s.sendFleetCommand)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-commands", Method: http.MethodGet, Path: one, Summary: "List a device's commands in the order sent",
 		Parameters: append(slices.Clone(listing), device), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.CommandList, error) {
 		return s.listCommands(ctx, p, commandstate.Selection{Device: p.pathDevice()})
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "commands", Method: http.MethodGet, Path: all, Summary: "List commands by device; status=waiting selects commands queued for offline devices",
 		Parameters: append(slices.Clone(listing), deviceParam(), queryParam("command", "filter by command id", stringSchema())), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.CommandList, error) {
@@ -80,7 +81,7 @@ func (s *Server) commandRoutes() {
 		}
 		return s.listCommands(ctx, p, q)
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "Get a command with its status and result",
 		Parameters: []*huma.Param{device, command, wait}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.Command, error) {
@@ -90,7 +91,7 @@ func (s *Server) commandRoutes() {
 		}
 		return s.awaitCommand(ctx, dev, id, wait)
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "fleet-command", Method: http.MethodGet, Path: all + "/{command}", Summary: "Get a command's progress across devices",
 		Parameters: []*huma.Param{command, wait}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.FleetCommand, error) {
@@ -100,11 +101,11 @@ func (s *Server) commandRoutes() {
 		}
 		return s.knownFleetCommand(ctx, id, wait)
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "cancel-command", Method: http.MethodPost, Path: one + "/{command}/cancel", Summary: "Cancel a queued command; returns 409 if it was already sent",
 		Parameters: []*huma.Param{device, command, force}, DefaultStatus: http.StatusOK,
 	}, s.cancelCommand)
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "cancel-fleet-command", Method: http.MethodPost, Path: all + "/{command}/cancel", Summary: "Cancel a command on all devices where it is still queued",
 		Parameters: []*huma.Param{command, force}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.FleetCommand, error) {
@@ -128,7 +129,7 @@ type commandInput[B any] struct {
 // sending adds a route that makes commands, or finds that they are there.
 func sending[In, Out any](s *Server, op huma.Operation, handle func(context.Context, *params, *In) (out Out, created bool, err error)) {
 	op.DefaultStatus = http.StatusCreated
-	huma.Register(s.huma, s.operation(auth.Operator, op), func(ctx context.Context, in *commandInput[In]) (*output[Out], error) {
+	huma.Register(s.huma, s.operation(rbac.Operator, op), func(ctx context.Context, in *commandInput[In]) (*output[Out], error) {
 		body, created, err := handle(ctx, &in.params, &in.Body)
 		switch {
 		case err != nil:
@@ -212,7 +213,7 @@ func (s *Server) sendCommand(ctx context.Context, p *params, r *v1.CommandReques
 func (s *Server) sendFleetCommand(ctx context.Context, p *params, r *v1.FleetCommandRequest) (out v1.SentFleetCommand, created bool, _ error) {
 	wait := p.commandWait()
 	spec, timeout := commandSpec(&r.CommandRequest, p)
-	if err := r.Targets.Check(); err != nil {
+	if err := targets.Check(&r.Targets); err != nil {
 		p.problem("targets: %s", withoutKind(err, v1.ErrInvalid))
 	}
 	if err := p.err(); err != nil {

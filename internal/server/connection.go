@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server/snippet"
 )
 
@@ -15,7 +15,7 @@ func (s *Server) connectionRoute() {
 	if s.backend.Listeners == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-connection", Method: http.MethodGet, Path: "/api/v1/devices/{id}/connection", DefaultStatus: http.StatusOK,
 		Summary:     "Get the address, CA and topic for a device, with examples that publish a reading",
 		Description: "The device need not exist. The response contains no secret.",

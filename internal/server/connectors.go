@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Connectors manages the sinks and sources for Kafka and NATS JetStream. No result or error contains a secret.
@@ -26,7 +26,7 @@ func (s *Server) connectorRoutes() {
 	}
 	for _, d := range []v1.ConnectorDirection{v1.ConnectorSink, v1.ConnectorSource} {
 		noun := string(d)
-		c := collection{Server: s, path: "/api/v1/feed/" + noun + "s", noun: noun, kind: noun, role: auth.Admin, readRole: auth.Admin, deleteVerb: "delete"}
+		c := collection{Server: s, path: "/api/v1/feed/" + noun + "s", noun: noun, kind: noun, role: rbac.Admin, readRole: rbac.Admin, deleteVerb: "delete"}
 		listRoute(c, "List Kafka and NATS "+noun+"s with state, lag and last error",
 			func(ctx context.Context) ([]v1.Connector, error) { return connectors.List(ctx, d) },
 			func(l []v1.Connector) v1.ConnectorList { return v1.ConnectorList{Connectors: l} })

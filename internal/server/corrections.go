@@ -6,7 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -21,7 +21,7 @@ func (s *Server) deleteReadingsRoute() {
 	if s.backend.Corrections == nil {
 		return
 	}
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "delete-readings", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/readings", Summary: "Permanently delete the readings of one sensor in a time range",
 		Description: "Text states and bad values are deleted too. Readings that arrive later are kept, even if they are in the range.",
 		Parameters: []*huma.Param{

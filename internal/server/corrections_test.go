@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/internal/testing/apitest"
@@ -36,7 +36,7 @@ func TestDeletingReadingsNeedsOneSensorAndARange(t *testing.T) {
 func TestDeletingReadingsIsAudited(t *testing.T) {
 	n, secrets, a := recordedNode(t)
 	n.cluster.InsertSeries("d", "s", 1e6, 1.0)
-	n.do("DELETE", "/api/v1/devices/d/readings?sensor=s&from=2026-01-01&to=2026-01-02", nil, "Authorization", "Bearer "+secrets[auth.Operator])
+	n.do("DELETE", "/api/v1/devices/d/readings?sensor=s&from=2026-01-01&to=2026-01-02", nil, "Authorization", "Bearer "+secrets[rbac.Operator])
 	got, want := a.records(chain.Acts), map[string]string{"sensor": "s", "from": "2026-01-01", "to": "2026-01-02"}
 	if len(got) != 1 || got[0].Action != "delete-readings" || got[0].Target != "d" || !maps.Equal(got[0].Details, want) {
 		t.Errorf("got %+v, want details %v", got, want)

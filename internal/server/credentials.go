@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -40,7 +40,7 @@ func (s *Server) credentialRoutes() {
 		return
 	}
 	s.deletionRoutes(c)
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "register-credentials", Method: http.MethodPost, Path: "/api/v1/credentials", Summary: "Register device credentials",
 		Description:  "Each device has its own result; one failure does not affect the others.",
 		MaxBodyBytes: registrationBytesMax, DefaultStatus: http.StatusOK,
@@ -53,13 +53,13 @@ func (s *Server) credentialRoutes() {
 		out, err := c.Register(ctx, in.Devices)
 		return v1.RegisterAnswer{Devices: notNil(out)}, err
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "credentials", Method: http.MethodGet, Path: "/api/v1/credentials", Summary: "List registered devices and their credentials, ordered by id",
 		Parameters:    append(pageParams(v1.ReadingsLimitMax), queryParam("ends", "only devices that have no valid credential from this time on", stringSchema())),
 		DefaultStatus: http.StatusOK,
 	}, s.listCredentials)
 	one := []*huma.Param{pathParam("id", "device")}
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "device-credentials", Method: http.MethodGet, Path: "/api/v1/devices/{id}/credentials", Summary: "Get a device's credentials",
 		Parameters: one, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.DeviceCredentials, error) {
@@ -69,7 +69,7 @@ func (s *Server) credentialRoutes() {
 		}
 		return c.DeviceCredentials(ctx, id)
 	})
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "revoke-credential", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/credentials/{credential}", Summary: "Permanently revoke a device credential",
 		Parameters: []*huma.Param{pathParam("id", "device"), pathParam("credential", "credential name or name prefix")},
 	}, func(ctx context.Context, p *params) error {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Dashboards stores the dashboards of the console.
@@ -26,7 +26,7 @@ func (s *Server) dashboardRoutes() {
 		return
 	}
 	d = scopedDashboards{d}
-	c := collection{Server: s, path: "/api/v1/dashboards", noun: "dashboard", kind: "dashboard", role: auth.Operator}
+	c := collection{Server: s, path: "/api/v1/dashboards", noun: "dashboard", kind: "dashboard", role: rbac.Operator}
 	listRoute(c, "List the console's dashboards", d.Dashboards, func(l []v1.Dashboard) v1.DashboardList { return v1.DashboardList{Dashboards: l} })
 	getRoute(c, d.Dashboard)
 	setRoute(c, "Create or replace a dashboard", "", d.PutDashboard)

@@ -7,11 +7,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 func (s *Server) deletionEffectsRoute() {
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "deletion-effects", Method: http.MethodGet, Path: "/api/v1/store/deletion-effects", DefaultStatus: http.StatusOK,
 		Summary: "List the aggregates, views and foreign keys of users that a deletion of data affects",
 	}, func(ctx context.Context, _ *params) (v1.DeletionEffects, error) {

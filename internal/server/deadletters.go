@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -55,11 +55,11 @@ func (s *Server) database() (Database, error) {
 
 func (s *Server) databaseRoutes() {
 	s.deletionEffectsRoute()
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "deadletters", Method: http.MethodGet, Path: "/api/v1/deadletters", Summary: "List rows rejected by the database (dead letters), newest first",
 		Parameters: slices.Concat([]*huma.Param{deviceParam()}, periodParams(), pageParams(v1.QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDeadLetters)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "deadletter", Method: http.MethodGet, Path: "/api/v1/deadletters/{id}", Summary: "Get a dead letter with its original message",
 		Parameters: []*huma.Param{pathParam("id", "dead letter id")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.DeadLetter, error) {
@@ -74,13 +74,13 @@ func (s *Server) databaseRoutes() {
 		return db.DeadLetter(ctx, id)
 	})
 	letter := []*huma.Param{pathParam("id", "dead letter id")}
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "replayDeadLetter", Method: http.MethodPost, Path: "/api/v1/deadletters/{id}/replay", Summary: "Retry storing a dead letter", Parameters: letter,
 	}, s.onDatabase(Database.ReplayDeadLetter))
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "dropDeadLetter", Method: http.MethodDelete, Path: "/api/v1/deadletters/{id}", Summary: "Permanently delete a dead letter", Parameters: letter,
 	}, s.onDatabase(Database.DropDeadLetter))
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "acceptLoss", Method: http.MethodPost, Path: "/api/v1/shards/{id}/accept-loss",
 		Summary: "Accept data loss reported by an alarm: rows missing from both store and log, or a log rollback", Parameters: []*huma.Param{pathParam("id", "shard")},
 	}, func(ctx context.Context, p *params) error {

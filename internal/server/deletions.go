@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Deletions takes devices out of the cluster.
@@ -26,7 +26,7 @@ type DeletionQuery struct {
 }
 
 func (s *Server) deletionRoutes(d Deletions) {
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "delete-device", Method: http.MethodDelete, Path: "/api/v1/devices/{id}", Summary: "Delete a device with its credentials and session; its id stays reserved",
 		Description: "Readings are kept unless data=true. GET /api/v1/deletions shows where rows remain.",
 		Parameters:  []*huma.Param{pathParam("id", "device"), queryParam("data", "also permanently delete all data sent by the device", &huma.Schema{Type: huma.TypeBoolean})},
@@ -37,7 +37,7 @@ func (s *Server) deletionRoutes(d Deletions) {
 		}
 		return d.DeleteDevice(ctx, id, data != nil && *data)
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "deletions", Method: http.MethodGet, Path: "/api/v1/deletions", Summary: "List data deletions and their progress",
 		Parameters: append(pageParams(v1.ReadingsLimitMax), queryParam("device", "filter by device", stringSchema())), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (list v1.DeletionList, err error) {

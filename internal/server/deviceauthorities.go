@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // DeviceAuthorities are those of customers, whose certificates say which device somebody is.
@@ -36,12 +36,12 @@ func (s *Server) deviceAuthorityRoutes(mux *http.ServeMux) {
 	}
 	const path = "/api/v1/device-authorities"
 	name := []*huma.Param{pathParam("name", "authority")}
-	register(s, auth.Viewer, huma.Operation{OperationID: "device-authorities", Method: http.MethodGet, Path: path, Summary: "List CAs trusted for device mTLS", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "device-authorities", Method: http.MethodGet, Path: path, Summary: "List CAs trusted for device mTLS", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.DeviceAuthorityList, error) {
 			list, err := a.DeviceAuthorities(ctx)
 			return v1.DeviceAuthorityList{Authorities: notNil(list)}, err
 		})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "put-device-authority", Method: http.MethodPost, Path: path, Summary: "Register or replace a device CA on all nodes",
 		Description: "A device is registered when it first connects with a certificate from this CA.", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, in *v1.DeviceAuthorityRequest) (v1.DeviceAuthorityList, error) {
@@ -51,11 +51,11 @@ func (s *Server) deviceAuthorityRoutes(mux *http.ServeMux) {
 		list, err := a.DeviceAuthorities(ctx)
 		return v1.DeviceAuthorityList{Authorities: notNil(list)}, err
 	})
-	receive(s, auth.Viewer, huma.Operation{OperationID: "identify-certificate", Method: http.MethodPost, Path: path + "/identify", Summary: "Resolve a certificate to a device id", DefaultStatus: http.StatusOK},
+	receive(s, rbac.Viewer, huma.Operation{OperationID: "identify-certificate", Method: http.MethodPost, Path: path + "/identify", Summary: "Resolve a certificate to a device id", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, in *v1.CertificateRequest) (v1.CertificateOwner, error) {
 			return a.IdentifyCertificate(ctx, in.Certificate)
 		})
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "put-revocations", Method: http.MethodPut, Path: path + "/{name}/revocations", Summary: "Update a device CA's certificate revocation list (CRL)", Parameters: name,
 		Description: "Connections that use revoked certificates are closed. Upload the list whenever the CA issues a new one.",
 		RequestBody: &huma.RequestBody{Required: true, Description: "CRL in PEM or DER", Content: map[string]*huma.MediaType{"application/pkix-crl": {Schema: stringSchema()}}},
@@ -75,6 +75,6 @@ func (s *Server) deviceAuthorityRoutes(mux *http.ServeMux) {
 		w.Header().Set("Content-Type", "application/json")
 		return marshalBody(w, v1.Revocations{Revoked: n})
 	})
-	s.act(auth.Admin, huma.Operation{OperationID: "remove-device-authority", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Remove a device CA, keeping its registered devices", Parameters: name},
+	s.act(rbac.Admin, huma.Operation{OperationID: "remove-device-authority", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Remove a device CA, keeping its registered devices", Parameters: name},
 		func(ctx context.Context, p *params) error { return a.RemoveDeviceAuthority(ctx, p.path("name")) })
 }

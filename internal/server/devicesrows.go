@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/store"
 )
 
@@ -28,7 +28,7 @@ func (s *Server) devicesRoutes(mux *http.ServeMux) {
 	jsonResponse[v1.DeviceBucketList](s, "") // names its schema
 	jsonResponse[v1.GroupBucketList](s, "")
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "devices-readings", Method: http.MethodGet, Path: "/api/v1/readings", Summary: "Query readings of multiple devices, including unflushed readings",
 		Parameters: slices.Concat(selectionParams(), rowsParams(), groupParams()), Responses: map[string]*huma.Response{"200": ok},
 	}, s.getDevicesReadings)

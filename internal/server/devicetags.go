@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // DeviceTags manages the additional tags that name the device in line protocol and remote write.
@@ -24,14 +24,14 @@ func (s *Server) deviceTagRoutes() {
 		return
 	}
 	const path = "/api/v1/device-tags"
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-tags", Method: http.MethodGet, Path: path, DefaultStatus: http.StatusOK,
 		Summary: "Get the additional device tags of line protocol and remote write",
 	}, func(ctx context.Context, _ *params) (v1.DeviceTags, error) {
 		tags, err := setting.DeviceTags(ctx)
 		return v1.DeviceTags{Tags: notNil(tags)}, err
 	})
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "set-device-tags", Method: http.MethodPut, Path: path, DefaultStatus: http.StatusOK,
 		Summary: "Replace the additional device tags on all nodes", Description: "Stored readings keep their device.",
 	}, func(ctx context.Context, in *v1.DeviceTags) (v1.DeviceTags, error) {

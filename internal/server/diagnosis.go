@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Diagnoses explains missing data. A part of the cluster that does not respond causes a warning, not an error.
@@ -22,7 +22,7 @@ func (s *Server) diagnosisRoutes() {
 	if d == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "diagnose", Method: http.MethodGet, Path: "/api/v1/diagnosis", DefaultStatus: http.StatusOK,
 		Summary:    "Explain why a device or client has no data, with the next step",
 		Parameters: []*huma.Param{required(queryParam("id", "device or client id", stringSchema()))},
@@ -37,7 +37,7 @@ func (s *Server) diagnosisRoutes() {
 		out.Reasons = notNil(out.Reasons)
 		return out, err
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "diagnose-fleet", Method: http.MethodGet, Path: "/api/v1/diagnosis/summary", DefaultStatus: http.StatusOK,
 		Summary: "Count the causes of missing data, with examples",
 	}, func(ctx context.Context, p *params) (v1.DiagnosisSummary, error) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // collection describes the routes of one kind of named documents: a list at path, and the documents below it.
@@ -19,8 +19,8 @@ type collection struct {
 	*Server
 	path, noun string
 	kind       string    // of the setting, if the documents are settings
-	role       auth.Role // changes documents
-	readRole   auth.Role // default: viewer
+	role       rbac.Role // changes documents
+	readRole   rbac.Role // default: viewer
 	// The verbs of the operation IDs, which are also the actions in the audit log. The defaults are put and remove.
 	setVerb, deleteVerb string
 	bytesMax            int64 // of a document; default: controlBodyBytesMax
@@ -35,7 +35,7 @@ func (c collection) operation(method, id, summary, description string) huma.Oper
 
 func listRoute[E, List any](c collection, summary string, list func(context.Context) ([]E, error), wrap func([]E) List) {
 	op := huma.Operation{OperationID: path.Base(c.path), Method: http.MethodGet, Path: c.path, Summary: summary, DefaultStatus: http.StatusOK}
-	register(c.Server, cmp.Or(c.readRole, auth.Viewer), op, func(ctx context.Context, _ *params) (List, error) {
+	register(c.Server, cmp.Or(c.readRole, rbac.Viewer), op, func(ctx context.Context, _ *params) (List, error) {
 		all, err := list(ctx)
 		return wrap(notNil(all)), err
 	})
@@ -43,7 +43,7 @@ func listRoute[E, List any](c collection, summary string, list func(context.Cont
 
 func getRoute[T any](c collection, get func(context.Context, string) (T, error)) {
 	op := c.operation(http.MethodGet, c.noun, "Get a "+c.noun, "")
-	register(c.Server, cmp.Or(c.readRole, auth.Viewer), op, func(ctx context.Context, p *params) (T, error) { return get(ctx, p.path("name")) })
+	register(c.Server, cmp.Or(c.readRole, rbac.Viewer), op, func(ctx context.Context, p *params) (T, error) { return get(ctx, p.path("name")) })
 }
 
 func setRoute[In, Out any](c collection, summary, description string, set func(context.Context, string, In) (Out, error)) {
@@ -75,7 +75,7 @@ func yamlContent() map[string]*huma.MediaType {
 func getTextRoute[E any](c collection, mux *http.ServeMux, list func(context.Context) ([]E, error), split func(E) (name, text string)) {
 	op := c.operation(http.MethodGet, c.noun, "Get a "+c.noun, "")
 	op.Responses = map[string]*huma.Response{"200": {Description: "The document as submitted", Content: yamlContent()}}
-	c.plain(mux, auth.Viewer, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+	c.plain(mux, rbac.Viewer, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		all, err := list(r.Context())
 		for _, element := range all {
 			if name, text := split(element); name == p.path("name") {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sluice-iot/sluice/api/v1/manifest"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/firmware"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -38,7 +38,7 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 		content := map[string]*huma.MediaType{octets: {}}
 		return map[string]*huma.Response{"200": {Description: "The file", Content: content}, "206": {Description: "The requested range", Content: content}}
 	}
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "download-firmware", Method: http.MethodGet, Path: artefactPath + "/file", Summary: "Download a firmware file or a byte range", Parameters: artefactParams(), Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		a, err := f.Find(r.Context(), p.artefact())
@@ -47,13 +47,13 @@ func (s *Server) downloadRoutes(mux *http.ServeMux) {
 		}
 		return s.download(w, r, a, slots)
 	})
-	s.plain(mux, auth.Anybody, huma.Operation{
+	s.plain(mux, rbac.Anybody, huma.Operation{
 		OperationID: "firmware-link", Method: http.MethodGet, Path: firmware.FilesPath + "{model}/{version}/{file}", Summary: "Download firmware with the signed link from a job document",
 		Parameters: artefactParams(pathParam("file", "any file name"), queryParam("token", "value from the signed link", stringSchema())), Responses: responses(),
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		return s.downloadLink(w, r, f.Known(p.artefact()), p.query.Get("token"), slots)
 	})
-	s.plain(mux, auth.Anybody, huma.Operation{
+	s.plain(mux, rbac.Anybody, huma.Operation{
 		OperationID: "hawkbit-download", Method: http.MethodGet, Path: "/{tenant}/controller/v1/{id}/softwaremodules/{module}/artifacts/{file}", Summary: "hawkBit: download a deployment's file",
 		Parameters: []*huma.Param{
 			pathParam("tenant", "any"), pathParam("id", "device"), pathParam("module", "value from the deployment"), pathParam("file", "any file name"), queryParam("token", "value from the signed link", stringSchema()),

@@ -9,11 +9,5 @@ import (
 // time of an election without the failure detector's help.
 const RetryAfterDefault = reply.RetryAfterDefault
 
-// ReadyButError is what Cluster.Ready returns of a node that takes publishes although something
-// is wrong. To call it not ready would stop a rolling change that mends it.
-type ReadyButError struct{ Cause string }
-
-func (e *ReadyButError) Error() string { return e.Cause }
-
 // UnavailableError is an ErrUnavailable with a Reason, a cause Err, and the time RetryAfter (0 is RetryAfterDefault).
 type UnavailableError = apitype.UnavailableError

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
@@ -30,7 +30,7 @@ const (
 )
 
 func (s *Server) expectedRoute() {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "expected", Method: http.MethodGet, Path: "/api/v1/devices/{id}/expected", Summary: "Get a sensor's readings with their expected bands, in time order",
 		Description: "Reruns the detector over stored readings, starting up to 100,000 readings (5,000 with a database) before the first one returned. If to is omitted, the period ends ten minutes from now.",
 		Parameters: slices.Concat([]*huma.Param{pathParam("id", "device"), queryParam("sensor", "sensor name; required", stringSchema())}, periodParams(), []*huma.Param{

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -27,7 +27,7 @@ const (
 )
 
 func (s *Server) exportRoute(mux *http.ServeMux) {
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "export", Method: http.MethodGet, Path: exportPath, Summary: "Stream any number of readings as CSV or Parquet, with device attributes",
 		Description: "Rows are ordered by device and time. If the export cannot be completed, the connection is aborted, so a response that ends normally is complete.",
 		Parameters: slices.Concat(selectionParams(), []*huma.Param{sensorsParam()}, periodParams(), []*huma.Param{

@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/feed"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -58,7 +58,7 @@ func (s *Server) feedRoutes() {
 	}
 	name := pathParam("name", "consumer")
 	start := &huma.Schema{Type: huma.TypeString, Enum: []any{v1.FeedEarliest, v1.FeedLatest}}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "feed-consumers", Method: http.MethodGet, Path: feedPath, Summary: "List the consumers of the feed with their lag", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.FeedConsumerList, error) {
 		list, err := f.Consumers(ctx)
@@ -68,27 +68,27 @@ func (s *Server) feedRoutes() {
 		}
 		return out, err
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "feed-consumer", Method: http.MethodGet, Path: feedPath + "/{name}", Summary: "Get a consumer of the feed with its lag",
 		Parameters: []*huma.Param{name}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.FeedConsumer, error) {
 		c, err := f.Consumer(ctx, p.path("name"))
 		return feedConsumerOf(&c, time.Now()), err
 	})
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "create-feed-consumer", Method: http.MethodPut, Path: feedPath + "/{name}", Summary: "Create a consumer of the feed; an existing one keeps its position",
 		Parameters: []*huma.Param{name, queryParam("from", "where to start; default: latest", start)},
 	}, func(ctx context.Context, p *params) error {
 		return positionConsumer(ctx, p, "from", v1.FeedLatest, f.Create)
 	})
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "seek-feed-consumer", Method: http.MethodPost, Path: feedPath + "/{name}/seek", Summary: "Reposition a consumer of the feed, invalidating its cursors",
 		Parameters: []*huma.Param{name, required(queryParam("to", "the new position", start))},
 	}, func(ctx context.Context, p *params) error { return positionConsumer(ctx, p, "to", "", f.Seek) })
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "delete-feed-consumer", Method: http.MethodDelete, Path: feedPath + "/{name}", Summary: "Delete a consumer of the feed", Parameters: []*huma.Param{name},
 	}, func(ctx context.Context, p *params) error { return f.Delete(ctx, p.path("name")) })
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "accept-feed-loss", Method: http.MethodPost, Path: feedPath + "/{name}/accept-loss", Summary: "Move a consumer of the feed past records that are no longer stored",
 		Parameters: []*huma.Param{name}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.FeedLoss, error) {
@@ -99,7 +99,7 @@ func (s *Server) feedRoutes() {
 }
 
 func (s *Server) feedDataRoutes(name *huma.Param) {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "read-feed", Method: http.MethodGet, Path: feedPath + "/{name}/records", Summary: "Read the next records of a consumer, in order per device",
 		Description: "Reading commits nothing. Returns 410 if unread records are no longer stored, and 409 if the cursor is from a discarded history or the consumer was repositioned.",
 		Parameters: []*huma.Param{
@@ -110,7 +110,7 @@ func (s *Server) feedDataRoutes(name *huma.Param) {
 		}, DefaultStatus: http.StatusOK,
 	}, s.readFeed)
 
-	commit := s.operation(auth.Operator, huma.Operation{
+	commit := s.operation(rbac.Operator, huma.Operation{
 		OperationID: "commit-feed", Method: http.MethodPost, Path: feedPath + "/{name}/commit", Summary: "Durably record that a consumer has processed the records before a cursor",
 		Description:   "Idempotent, and never moves a consumer back.",
 		DefaultStatus: http.StatusNoContent, MaxBodyBytes: feedCommitBytesMax,
@@ -184,7 +184,7 @@ func (s *Server) readFeed(ctx context.Context, p *params) (v1.FeedPage, error) {
 	}
 	out := v1.FeedPage{Records: make([]v1.FeedRecord, len(page.Records)), Cursor: page.Cursor.String(), More: page.More}
 	for i := range page.Records {
-		out.Records[i] = v1.FeedRecordOf(&page.Records[i])
+		out.Records[i] = feed.WireRecord(&page.Records[i])
 	}
 	return out, nil
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/bom"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
@@ -46,7 +46,7 @@ func (s *Server) findingRoutes(mux *http.ServeMux) {
 	}
 	one := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[v1.Finding](), true, "Finding")
 	// Findings are data, like telemetry. As acts of an operator, those of one day would push all others out of the audit log.
-	s.plain(mux, auth.Telemetry, huma.Operation{
+	s.plain(mux, rbac.Telemetry, huma.Operation{
 		OperationID: "post-findings", Method: http.MethodPost, Path: "/api/v1/anomalies", Summary: "Report anomalies found by an external detector",
 		Description: "Accepts up to 1,000 findings, each identified by source, device, sensor and opened. Post a finding again to raise its severity, or with closed to close it. " +
 			"Requests are idempotent, so resend all findings after a 503. Returns 422 if all are rejected.",

@@ -13,8 +13,8 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/manifest"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/blob"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/firmware"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
@@ -66,7 +66,7 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 	}
 	s.firmwareKeyRoutes(f)
 	s.downloadRoutes(mux)
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "List firmware for OTA updates", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "firmware", Method: http.MethodGet, Path: firmwarePath + "/artefacts", Summary: "List firmware for OTA updates", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.FirmwareList, error) {
 			out, holders := v1.FirmwareList{Artefacts: []v1.FirmwareArtefact{}}, f.Holders(ctx)
 			for _, a := range f.List(ctx) {
@@ -74,7 +74,7 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 			}
 			return out, nil
 		})
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "Get a firmware version with a download link", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "firmware-artefact", Method: http.MethodGet, Path: artefactPath, Summary: "Get a firmware version with a download link", Parameters: artefactParams(), DefaultStatus: http.StatusOK},
 		func(ctx context.Context, p *params) (v1.FirmwareArtefact, error) {
 			a, err := f.Find(ctx, p.artefact())
 			if err != nil {
@@ -82,7 +82,7 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 			}
 			return s.showArtefact(ctx, a), nil
 		})
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "upload-firmware", Method: http.MethodPut, Path: artefactPath, Summary: "Upload signed firmware",
 		Description: "The signature covers five newline-terminated lines: sluice-firmware-1, model, version, size, sha256.",
 		Parameters: artefactParams(
@@ -95,13 +95,13 @@ func (s *Server) firmwareRoutes(mux *http.ServeMux) {
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octets: {}}},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.FirmwareArtefact](s, "Stored durably; survives the loss of a zone")},
 	}, s.uploadFirmware)
-	s.act(auth.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout uses", Parameters: artefactParams()},
+	s.act(rbac.Operator, huma.Operation{OperationID: "delete-firmware", Method: http.MethodDelete, Path: artefactPath, Summary: "Delete firmware that no rollout uses", Parameters: artefactParams()},
 		func(ctx context.Context, p *params) error { return firmwareError(f.Delete(ctx, p.artefact())) })
 }
 
 func (s *Server) firmwareKeyRoutes(f Firmware) {
 	const path = firmwarePath + "/keys"
-	register(s, auth.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "List trusted firmware signing keys", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "firmware-keys", Method: http.MethodGet, Path: path, Summary: "List trusted firmware signing keys", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.FirmwareKeyList, error) {
 			out := v1.FirmwareKeyList{Keys: []v1.FirmwareKey{}}
 			for _, k := range f.Keys(ctx) {
@@ -109,12 +109,12 @@ func (s *Server) firmwareKeyRoutes(f Firmware) {
 			}
 			return out, nil
 		})
-	receive(s, auth.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Trust a firmware signing key", DefaultStatus: http.StatusOK},
+	receive(s, rbac.Admin, huma.Operation{OperationID: "add-firmware-key", Method: http.MethodPost, Path: path, Summary: "Trust a firmware signing key", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, in *v1.FirmwareKey) (v1.FirmwareKey, error) {
 			k, err := f.AddKey(ctx, manifest.Key(*in))
 			return v1.FirmwareKey(k), firmwareError(err)
 		})
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "remove-firmware-key", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Remove a signing key; firmware signed with it is no longer served to devices",
 		Parameters: []*huma.Param{pathParam("name", "key")},
 	}, func(ctx context.Context, p *params) error { return f.RemoveKey(ctx, p.path("name")) })

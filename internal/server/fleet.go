@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -60,7 +60,7 @@ func checkedIDs(ids []string) ([]string, error) {
 }
 
 // receiveAt is receive for a route that has parameters, too.
-func receiveAt[In, Out any](s *Server, role auth.Role, op huma.Operation, handle func(context.Context, *params, *In) (Out, error)) {
+func receiveAt[In, Out any](s *Server, role rbac.Role, op huma.Operation, handle func(context.Context, *params, *In) (Out, error)) {
 	op.DefaultStatus = http.StatusOK
 	huma.Register(s.huma, s.operation(role, op), func(ctx context.Context, in *bodyAt[In]) (*output[Out], error) {
 		if details := auditDetails(&in.Body); details != nil {
@@ -90,7 +90,7 @@ func (s *Server) fleetRoutes() {
 	if f == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "groups", Method: http.MethodGet, Path: "/api/v1/groups", Summary: "List groups with device counts by state", DefaultStatus: http.StatusOK,
 		Description: `A group is an entry in the fleet.group attribute and exists while it has members. GET /api/v1/health?where=group="NAME" lists the members.`,
 	}, func(ctx context.Context, _ *params) (v1.GroupList, error) {
@@ -113,7 +113,7 @@ func (s *Server) fleetRoutes() {
 }
 
 func (s *Server) membersRoute(verb, summary string, member bool) {
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: verb + "-members", Method: http.MethodPost, Path: "/api/v1/groups/{name}/" + verb, Summary: summary,
 		Description: "Other groups and attributes are unchanged. A failed request may be partly applied; it is safe to retry.",
 		Parameters:  []*huma.Param{pathParam("name", "group name")}, MaxBodyBytes: idsBodyBytesMax,
@@ -131,7 +131,7 @@ func (s *Server) membersRoute(verb, summary string, member bool) {
 
 func (s *Server) stateRoutes(f Fleet) {
 	const meaning = "A suspended device cannot log in and raises no anomalies; messages for it stay queued. A retired device also loses its session and cannot be targeted. Readings are kept."
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "set-state", Method: http.MethodPut, Path: "/api/v1/devices/{id}/state", Summary: "Suspend, retire or reactivate a device",
 		Description: meaning, Parameters: []*huma.Param{pathParam("id", "device")},
 	}, func(ctx context.Context, p *params, req *v1.StateRequest) (v1.DeviceHealth, error) {
@@ -144,7 +144,7 @@ func (s *Server) stateRoutes(f Fleet) {
 		}
 		return healthOf(ctx, f, id)
 	})
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "set-states", Method: http.MethodPost, Path: "/api/v1/device-states", Summary: "Suspend, retire or reactivate multiple devices",
 		Description: meaning + " A failed request may be partly applied; it is safe to retry.", DefaultStatus: http.StatusOK, MaxBodyBytes: idsBodyBytesMax,
 	}, func(ctx context.Context, req *v1.StatesRequest) (v1.FleetChange, error) {

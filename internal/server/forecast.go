@@ -12,7 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly/forecast"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/shard/device/readings"
@@ -21,7 +21,7 @@ import (
 
 func (s *Server) forecastRoute() {
 	number := &huma.Schema{Type: huma.TypeNumber}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "forecast", Method: http.MethodGet, Path: "/api/v1/devices/{id}/forecast", Summary: "Forecast a sensor, with 80 and 95 % intervals",
 		Description: "Computed on request from stored readings. Too little history gives status 400, with the amount that is needed.",
 		Parameters: []*huma.Param{

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/sigv4"
@@ -18,13 +19,13 @@ import (
 // Guard decides who may use a route. It is implemented by *httpauth.Guard.
 type Guard interface {
 	// Allow returns nil if whoever sends the request has the role. It may wait, and does not read the body.
-	Allow(r *http.Request, need auth.Role) *httpauth.Refusal
+	Allow(r *http.Request, need rbac.Role) *httpauth.Refusal
 	// Who sends a request, as far as that is known.
 	Who(r *http.Request) auth.Principal
 	// Require is Allow without the anonymous role: it judges a credential even if the API is open.
-	Require(r *http.Request, need auth.Role) *httpauth.Refusal
+	Require(r *http.Request, need rbac.Role) *httpauth.Refusal
 	// Scope returns the limits of the sender's credential, or nil if it has none.
-	Scope(r *http.Request) *auth.Scope
+	Scope(r *http.Request) *rbac.Scope
 	// Prepare returns a request whose signature can be verified. A signature covers a body of up to bytesMax.
 	Prepare(r *http.Request, bytesMax int64) *http.Request
 }
@@ -48,20 +49,20 @@ func (s *Server) refusal(r *http.Request) *httpauth.Refusal {
 	return refusal
 }
 
-func grantRefusal(action auth.Permission) *httpauth.Refusal {
+func grantRefusal(action rbac.Permission) *httpauth.Refusal {
 	text := fmt.Sprintf("only admins may %[1]s, unless they grant it: ask for a token from sluice token create NAME --role %[2]s --allow read,%[1]s", action, action.Role())
 	return &httpauth.Refusal{Status: http.StatusForbidden, Text: text}
 }
 
 // granted reports whether the sender of a request has an action that needs a grant. It may wait, as Guard.Allow does.
-func (s *Server) granted(r *http.Request, action auth.Permission) bool {
+func (s *Server) granted(r *http.Request, action rbac.Permission) bool {
 	if s.backend.Guard == nil {
 		return true
 	}
 	if scope := s.backend.Guard.Scope(r); scope != nil {
 		return scope.Grants(action)
 	}
-	return s.backend.Guard.Allow(r, auth.Admin) == nil
+	return s.backend.Guard.Allow(r, rbac.Admin) == nil
 }
 
 func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
@@ -69,11 +70,11 @@ func (s *Server) roleRefusal(r *http.Request) *httpauth.Refusal {
 		return nil
 	}
 	need := s.roles[infoOf(r.Context()).route]
-	if need == auth.Operator && namesManagedConsumer(r) {
-		need = auth.Admin
+	if need == rbac.Operator && namesManagedConsumer(r) {
+		need = rbac.Admin
 	}
 	if listsTopicsOnly(r) {
-		need = auth.Viewer
+		need = rbac.Viewer
 	}
 	if s.backend.Guard.Scope(r) != nil {
 		return s.scopeRefusal(r, need)
@@ -107,11 +108,11 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, pattern string, 
 type roleCheck struct {
 	s       *Server
 	r       *http.Request
-	need    auth.Role
+	need    rbac.Role
 	refusal func() *httpauth.Refusal // asks the Guard once, since a bad token is throttled each time
 }
 
-func (s *Server) checkRole(r *http.Request, need auth.Role) roleCheck {
+func (s *Server) checkRole(r *http.Request, need rbac.Role) roleCheck {
 	return roleCheck{s, r, need, sync.OnceValue(func() *httpauth.Refusal {
 		if s.backend.Guard == nil {
 			return nil
@@ -132,7 +133,7 @@ func (c roleCheck) explain(err error) error {
 	if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized && refused.Status != http.StatusForbidden {
 		return err
 	}
-	if who := c.s.who(c.r); (who.Name == "" || who.Role == auth.None) && !httpauth.HasClusterCredential(c.r) {
+	if who := c.s.who(c.r); (who.Name == "" || who.Role == rbac.None) && !httpauth.HasClusterCredential(c.r) {
 		return err
 	}
 	refusal := c.refusal()

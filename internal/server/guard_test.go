@@ -15,7 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/server"
@@ -24,16 +24,16 @@ import (
 )
 
 // needed is who may use which route. A new route has its line here.
-var needed = map[auth.Role]string{
-	auth.Anybody: `GET /healthz, GET /startupz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic},
+var needed = map[rbac.Role]string{
+	rbac.Anybody: `GET /healthz, GET /startupz, GET /readyz, GET /openapi.json, GET /ping, GET /health, POST /api/v1/provision, POST /api/v1/provision/certificates, POST /topics/{topic},
 		GET /things/{thing}/shadow, POST /things/{thing}/shadow, DELETE /things/{thing}/shadow, GET /api/things/shadow/ListNamedShadowsForThing/{thing},
 		GET /things/{thing}/jobs, GET /things/{thing}/jobs/{job}, PUT /things/{thing}/jobs/{job}, POST /things/{thing}/jobs/{job},
 		GET /firmware/files/{model}/{version}/{file}, GET /{tenant}/controller/v1/{id}/softwaremodules/{module}/artifacts/{file},
 		GET /{tenant}/controller/v1/{id}, PUT /{tenant}/controller/v1/{id}/configData,
 		GET /{tenant}/controller/v1/{id}/deploymentBase/{action}, POST /{tenant}/controller/v1/{id}/deploymentBase/{action}/feedback,
 		GET /{tenant}/controller/v1/{id}/cancelAction/{action}, POST /{tenant}/controller/v1/{id}/cancelAction/{action}/feedback`,
-	auth.Telemetry: `POST /api/v1/telemetry, POST /api/v1/telemetry/publishes, POST /api/v1/anomalies, POST /api/v1/write, POST /write, POST /api/v2/write, POST /api/v3/write_lp, GET /query, POST /query`,
-	auth.Viewer: `GET /metrics, GET /api/v1/security, GET /retainedMessage, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
+	rbac.Telemetry: `POST /api/v1/telemetry, POST /api/v1/telemetry/publishes, POST /api/v1/anomalies, POST /api/v1/write, POST /write, POST /api/v2/write, POST /api/v3/write_lp, GET /query, POST /query`,
+	rbac.Viewer: `GET /metrics, GET /api/v1/security, GET /retainedMessage, GET /api/v1/status, GET /api/v1/ledger, GET /api/v1/log, GET /api/v1/mappings, GET /api/v1/mappings/{name},
 		GET /api/v1/devices/{id}/shadow, GET /api/v1/devices/{id}/shadows, GET /api/v1/devices/{id}/shadows/{name},
 		GET /api/v1/devices, GET /api/v1/devices/{id}, GET /api/v1/devices/{id}/attributes, GET /api/v1/devices/{id}/readings, GET /api/v1/devices/{id}/states, GET /api/v1/readings, GET /api/v1/sensors, GET /api/v1/export, GET /api/v1/latest, GET /api/v1/device-count, GET /api/v1/devices/{id}/expected, GET /api/v1/devices/{id}/forecast, GET /api/v1/authority,
 		GET /prometheus/api/v1/query, POST /prometheus/api/v1/query, GET /prometheus/api/v1/query_range, POST /prometheus/api/v1/query_range,
@@ -60,7 +60,7 @@ var needed = map[auth.Role]string{
 		GET /api/v1/commands, GET /api/v1/commands/{command}, GET /api/v1/devices/{id}/commands, GET /api/v1/devices/{id}/commands/{command},
 		GET /api/v1/usage, GET /api/v1/live, GET /api/v1/clients, GET /api/v1/clients/{id}, GET /api/v1/provisioning-templates, GET /api/v1/provisioning-templates/{name},
 		GET /api/v1/device-logins, GET /api/v1/device-logins/refusals, GET /api/v1/device-authorities, POST /api/v1/device-authorities/identify, GET /api/v1/policies, GET /api/v1/policies/{name}, GET /api/v1/refusals, GET /api/v1/explain`,
-	auth.Operator: `PUT /api/v1/log, PUT /api/v1/device-tags, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes, PATCH /api/v1/devices/{id}/attributes,
+	rbac.Operator: `PUT /api/v1/log, PUT /api/v1/device-tags, PUT /api/v1/mappings/{name}, DELETE /api/v1/mappings/{name}, PUT /api/v1/devices/{id}/attributes, PATCH /api/v1/devices/{id}/attributes,
 		POST /api/v1/devices/{id}/shadow, PATCH /api/v1/devices/{id}/shadow, DELETE /api/v1/devices/{id}/shadow,
 		POST /api/v1/devices/{id}/shadows/{name}, PATCH /api/v1/devices/{id}/shadows/{name}, DELETE /api/v1/devices/{id}/shadows/{name},
 		PUT /api/v1/devices/{id}/maintenance, DELETE /api/v1/devices/{id}/maintenance, PUT /api/v1/anomalies/target,
@@ -91,7 +91,7 @@ var needed = map[auth.Role]string{
 		POST /api/v1/sites, POST /api/v1/sites/{id}/code, PATCH /api/v1/sites/{id}, DELETE /api/v1/sites/{id},
 		GET /api/v1/claims, POST /api/v1/claims, DELETE /api/v1/claims/{name},
 		POST /api/v1/nodes/{id}/drain, DELETE /api/v1/nodes/{id}/drain`,
-	auth.Admin: `GET /api/v1/retained, GET /retainedMessage/{topic},
+	rbac.Admin: `GET /api/v1/retained, GET /retainedMessage/{topic},
 		POST /api/v1/nodes/{id}/evict, PUT /api/v1/cluster/replicas, POST /api/v1/cluster/init, POST /api/v1/shards/{id}/accept-loss,
 		GET /api/v1/security/lockouts, POST /api/v1/security/close, POST /api/v1/security/open,
 		GET /api/v1/messages, POST /api/v1/messages,
@@ -111,12 +111,12 @@ var needed = map[auth.Role]string{
 }
 
 // guarded is a node with a token for each role.
-func guarded(t *testing.T, cfg server.Config) (n *node, secrets map[auth.Role]string, tokens *token.Tokens) {
+func guarded(t *testing.T, cfg server.Config) (n *node, secrets map[rbac.Role]string, tokens *token.Tokens) {
 	t.Helper()
 	return guardedWith(t, cfg, func(*server.Backend) {})
 }
 
-func guardedWith(t *testing.T, cfg server.Config, change func(*server.Backend)) (n *node, secrets map[auth.Role]string, tokens *token.Tokens) {
+func guardedWith(t *testing.T, cfg server.Config, change func(*server.Backend)) (n *node, secrets map[rbac.Role]string, tokens *token.Tokens) {
 	t.Helper()
 	cluster, err := apitest.New()
 	if err != nil {
@@ -125,8 +125,8 @@ func guardedWith(t *testing.T, cfg server.Config, change func(*server.Backend)) 
 	if tokens, err = token.Open(t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
-	secrets, texts := map[auth.Role]string{auth.None: ""}, map[string]string{}
-	for _, role := range auth.Roles[1:] {
+	secrets, texts := map[rbac.Role]string{rbac.None: ""}, map[string]string{}
+	for _, role := range rbac.Roles[1:] {
 		secret, one, err := token.Make(role, time.Hour, time.Now())
 		if err != nil {
 			t.Fatal(err)
@@ -140,7 +140,7 @@ func guardedWith(t *testing.T, cfg server.Config, change func(*server.Backend)) 
 	logger := slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	backend := cluster.Everything()
 	backend.Gatherer = n.reg
-	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: auth.None, Settled: func() bool { return true }}, tokens, nil)
+	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: rbac.None, Settled: func() bool { return true }}, tokens, nil)
 	change(&backend)
 	if n.server, err = server.New(logger, n.reg, cfg, backend); err != nil {
 		t.Fatal(err)
@@ -164,12 +164,12 @@ func TestEveryRouteIsForItsRolesAlone(t *testing.T) {
 	if err := json.Unmarshal([]byte(n.get("/openapi.json").body), &doc); err != nil {
 		t.Fatal(err)
 	}
-	routes := map[string]auth.Role{"GET /metrics": auth.Viewer, "GET /openapi.json": auth.Anybody} // which the document leaves out
+	routes := map[string]rbac.Role{"GET /metrics": rbac.Viewer, "GET /openapi.json": rbac.Anybody} // which the document leaves out
 	for path, methods := range doc.Paths {
 		for method, op := range methods {
-			role := auth.Anybody
+			role := rbac.Anybody
 			if len(op.Security) > 0 {
-				role = auth.Role(op.Security[0]["token"][0])
+				role = rbac.Role(op.Security[0]["token"][0])
 			}
 			routes[strings.ToUpper(method)+" "+path] = role
 		}
@@ -232,7 +232,7 @@ func TestRefusalsAreInTheFormOfTheRoute(t *testing.T) {
 	if got := r.header.Get("WWW-Authenticate"); !strings.Contains(got, `error="invalid_token"`) {
 		t.Errorf("WWW-Authenticate: %q", got)
 	}
-	wantProblem(t, n.get("/api/v1/devices", "Authorization", "Bearer "+secrets[auth.Telemetry]), 403, "requires the role viewer, but telemetry has the role telemetry")
+	wantProblem(t, n.get("/api/v1/devices", "Authorization", "Bearer "+secrets[rbac.Telemetry]), 403, "requires the role viewer, but telemetry has the role telemetry")
 	if r := n.do("POST", "/write", strings.NewReader("a b=1")); r.status != 401 || !strings.Contains(r.body, `{"error":"a token is required`) {
 		t.Errorf("InfluxDB 1: %d %s", r.status, r.body)
 	}
@@ -246,7 +246,7 @@ func TestRefusalsAreInTheFormOfTheRoute(t *testing.T) {
 func TestStreamsEndWithTheirToken(t *testing.T) {
 	n, secrets, tokens := guarded(t, server.Config{Heartbeat: 10 * time.Millisecond})
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, n.url+"/api/v1/anomalies/stream", nil)
-	req.Header.Set("Authorization", "Bearer "+secrets[auth.Viewer])
+	req.Header.Set("Authorization", "Bearer "+secrets[rbac.Viewer])
 	res, err := n.http.Do(req)
 	if err != nil || res.StatusCode != 200 {
 		t.Fatal(err, res)
@@ -278,19 +278,19 @@ func TestSecretsAreNeverWrittenDown(t *testing.T) {
 	const planted = "PLANTED-SECRET"
 	var answers strings.Builder
 	say := func(r reply) { answers.WriteString(r.body) }
-	say(n.get("/api/v1/devices/d/readings", "Authorization", "Bearer "+secrets[auth.Viewer]))
+	say(n.get("/api/v1/devices/d/readings", "Authorization", "Bearer "+secrets[rbac.Viewer]))
 	for _, shown := range []string{"Bearer " + planted, "Token " + planted, "Basic " + planted, planted} {
 		say(n.get("/api/v1/status", "Authorization", shown))
 		say(n.get("/api/v1/nowhere", "Authorization", shown))
 	}
 	say(n.do("POST", "/write?p="+planted, strings.NewReader("a b=1")))
-	say(n.do("POST", "/write?p="+secrets[auth.Telemetry], strings.NewReader("no points")))
-	say(n.get("/metrics", "Authorization", "Bearer "+secrets[auth.Viewer]))
+	say(n.do("POST", "/write?p="+secrets[rbac.Telemetry], strings.NewReader("no points")))
+	say(n.get("/metrics", "Authorization", "Bearer "+secrets[rbac.Viewer]))
 	log := n.log.String()
 	if !strings.Contains(log, "handler panicked") || !strings.Contains(log, "request completed") {
 		t.Fatalf("the log has no panic, or no requests:\n%s", log)
 	}
-	for _, secret := range []string{planted, secrets[auth.Viewer], secrets[auth.Telemetry]} {
+	for _, secret := range []string{planted, secrets[rbac.Viewer], secrets[rbac.Telemetry]} {
 		if strings.Contains(log, secret) || strings.Contains(answers.String(), secret) {
 			t.Errorf("%s is written down", secret)
 		}

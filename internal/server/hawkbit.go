@@ -11,7 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/firmware/hawkbit"
 )
 
@@ -61,7 +61,7 @@ func (s *Server) hawkBitRoutes(mux *http.ServeMux) {
 		if strings.Contains(path, "{action}") {
 			op.Parameters = append(op.Parameters, pathParam("action", "action id from the poll response"))
 		}
-		s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error { return s.controller(w, r, p, handle) })
+		s.plain(mux, rbac.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error { return s.controller(w, r, p, handle) })
 	}
 	taken := func() *huma.Response { return &huma.Response{Description: "Taken"} }
 	feedback := func(take func(HawkBit, context.Context, hawkbit.Caller, string, *hawkbit.Feedback) error) func(context.Context, *controllerCall) (any, error) {
@@ -91,7 +91,7 @@ func (s *Server) hawkBitRoutes(mux *http.ServeMux) {
 			return nil, err
 		}
 		return nil, h.Describe(ctx, c.Caller, &d, func(payload []byte) error {
-			return s.backend.Topics.PublishAs(ctx, c.r, s.checkRole(c.r, auth.Operator).open, "devices/"+c.Device+"/telemetry", payload, 1, false)
+			return s.backend.Topics.PublishAs(ctx, c.r, s.checkRole(c.r, rbac.Operator).open, "devices/"+c.Device+"/telemetry", payload, 1, false)
 		})
 	})
 }
@@ -120,7 +120,7 @@ func (s *Server) controller(w http.ResponseWriter, r *http.Request, p *params, h
 	}
 	topic := "$aws/things/" + c.Device + "/jobs/start-next"
 	var answer any
-	operator := s.checkRole(c.r, auth.Operator)
+	operator := s.checkRole(c.r, rbac.Operator)
 	_, err := s.backend.Topics.AdmitAs(ctx, c.r, operator.open, topic, topic+"/accepted")
 	if err = operator.explain(err); err == nil {
 		answer, err = handle(ctx, c)

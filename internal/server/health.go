@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/device/filter"
 )
@@ -26,7 +26,7 @@ func healthOf(ctx context.Context, f Fleet, id string) (v1.DeviceHealth, error) 
 }
 
 func (s *Server) healthRoutes(f Fleet) {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-health", Method: http.MethodGet, Path: "/api/v1/devices/{id}/health", Summary: "Get a device's state, groups, reporting rate, battery and signal",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.DeviceHealth, error) {
@@ -36,7 +36,7 @@ func (s *Server) healthRoutes(f Fleet) {
 		}
 		return healthOf(ctx, f, id)
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "fleet-health", Method: http.MethodGet, Path: "/api/v1/health", Summary: "List device health by id, including devices that only have credentials",
 		Parameters: append([]*huma.Param{
 			queryParam("where", `filter expression, such as group = "lamps" and (battery_days < 30 or rate < 6)`, stringSchema()),

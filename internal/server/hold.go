@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Holds shows and ends the hold that follows a restore, a recovery or a rollback.
@@ -23,11 +23,11 @@ func (s *Server) holdRoutes() {
 	if b == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "hold", Method: http.MethodGet, Path: "/api/v1/cluster/hold", DefaultStatus: http.StatusOK,
 		Summary: "List the state that is withheld from devices after a restore, recovery or rollback",
 	}, func(ctx context.Context, _ *params) (v1.Hold, error) { return b.Hold(ctx) })
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "resume-cluster", Method: http.MethodPost, Path: "/api/v1/cluster/resume", DefaultStatus: http.StatusOK,
 		Summary: "Let the withheld state act on devices",
 	}, func(ctx context.Context, req *v1.ResumeRequest) (v1.Hold, error) {

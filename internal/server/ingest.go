@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -34,9 +34,9 @@ func (s *Server) newIngest() *httpingest.Server {
 // ingestRoute documents and mounts a route of package httpingest.
 func (s *Server) ingestRoute(mux *http.ServeMux, op huma.Operation) {
 	pattern := op.Method + " " + op.Path
-	route, role := s.ingest.Routes()[pattern], auth.Telemetry
+	route, role := s.ingest.Routes()[pattern], rbac.Telemetry
 	if route.Public {
-		role = auth.Anybody
+		role = rbac.Anybody
 	}
 	if route.Form != nil {
 		s.forms[pattern] = route.Form

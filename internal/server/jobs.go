@@ -14,7 +14,7 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -82,26 +82,26 @@ func (s *Server) jobRoutes(mux *http.ServeMux) {
 	}
 	job := pathParam("job", "job id")
 	spec := s.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[jobspec.Spec](), true, "Spec")
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "create-job", Method: http.MethodPost, Path: "/api/v1/jobs", Summary: "Create a job",
 		Description: "Also accepts an AWS IoT Core CreateJob request body. Resubmitting an identical job has no effect; a different job with the same id returns 409.",
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: spec}}},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.CreatedJob](s, "The job, already queued for its first devices")},
 	}, s.createJob)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "jobs", Method: http.MethodGet, Path: "/api/v1/jobs", Summary: "List jobs with their progress, ordered by id", Parameters: pageParams(v1.JobsLimitMax), DefaultStatus: http.StatusOK,
 	}, s.listJobs)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "job", Method: http.MethodGet, Path: "/api/v1/jobs/{job}", Summary: "Get a job with its progress and reasons for waiting", Parameters: []*huma.Param{job}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (jobspec.Job, error) {
 		j, err := s.backend.Jobs.Get(ctx, p.path("job"))
 		return j, jobError(err)
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "job-executions", Method: http.MethodGet, Path: "/api/v1/jobs/{job}/executions", Summary: "List a job's executions by device", DefaultStatus: http.StatusOK,
 		Parameters: append([]*huma.Param{job, queryParam("status", "filter by status, such as FAILED", stringSchema())}, pageParams(v1.JobExecutionsLimitMax)...),
 	}, s.listJobExecutions)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-jobs", Method: http.MethodGet, Path: "/api/v1/devices/{id}/jobs", Summary: "List a device's job executions, oldest job first",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.JobExecutionList, error) {
@@ -122,7 +122,7 @@ type jobAct func(p *params, id string) func(context.Context) error
 func (s *Server) jobActs(job *huma.Param) {
 	add := func(id, method, path, summary string, parameters []*huma.Param, act jobAct) {
 		op := huma.Operation{OperationID: id, Method: method, Path: "/api/v1/jobs/{job}" + path, Summary: summary, Parameters: append([]*huma.Param{job}, parameters...)}
-		s.act(auth.Operator, op, func(ctx context.Context, p *params) error {
+		s.act(rbac.Operator, op, func(ctx context.Context, p *params) error {
 			do := act(p, p.path("job"))
 			if err := p.err(); err != nil {
 				return err

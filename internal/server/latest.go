@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/shard/query/interpret"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/scan"
@@ -24,7 +24,7 @@ func (s *Server) latestRoutes(mux *http.ServeMux) {
 	ok.Headers = map[string]*huma.Param{headerWithout: {Description: "requested devices that exist but have no matching readings", Schema: &huma.Schema{Type: huma.TypeString}}}
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	include := queryParam("include", "text returns text states in readings instead of states, and adds the CSV columns text and status", stringSchema())
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "latest", Method: http.MethodGet, Path: "/api/v1/latest", Summary: "Get the latest readings of multiple devices; limit counts devices",
 		Parameters: slices.Concat(selectionParams(), []*huma.Param{sensorsParam(), include},
 			pageParams(v1.ReadingsLimitMax), []*huma.Param{afterWriteParam(), formatParam()}),

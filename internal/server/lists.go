@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // listBufferBytes is how much of a list is collected before it is sent.
@@ -68,11 +68,11 @@ func listed[Q, T any](ctx context.Context, s *Server, p *params, limit int, q Q,
 }
 
 func (s *Server) listRoutes() {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "devices", Method: http.MethodGet, Path: "/api/v1/devices", Summary: "List devices, ordered by id or by a health field",
 		Parameters: slices.Concat(searchParams(), []*huma.Param{sortParam(), afterWriteParam()}, pageParams(v1.ReadingsLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listDevices)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device", Method: http.MethodGet, Path: "/api/v1/devices/{id}", Summary: "Get a device with its latest readings and open anomalies",
 		Parameters: []*huma.Param{pathParam("id", "device"), afterWriteParam()}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.Device, error) {
@@ -85,15 +85,15 @@ func (s *Server) listRoutes() {
 		}
 		return s.backend.Reader.Device(ctx, id)
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "quarantine", Method: http.MethodGet, Path: "/api/v1/quarantine", Summary: "List quarantined messages (invalid telemetry), newest first",
 		Parameters: slices.Concat(quarantineParams(), pageParams(v1.QuarantineLimitMax)), DefaultStatus: http.StatusOK,
 	}, s.listQuarantine)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "quarantined", Method: http.MethodGet, Path: "/api/v1/quarantine/{id}", Summary: "Get a quarantined message",
 		Parameters: []*huma.Param{pathParam("id", "quarantined message id")}, DefaultStatus: http.StatusOK,
 	}, s.getQuarantined)
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "drop", Method: http.MethodDelete, Path: "/api/v1/quarantine/{id}", Summary: "Permanently delete a quarantined message",
 		Parameters: []*huma.Param{pathParam("id", "quarantined message id")},
 	}, func(ctx context.Context, p *params) error {

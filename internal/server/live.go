@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Meter tells what goes through the cluster at present.
@@ -25,7 +25,7 @@ func (s *Server) liveRoutes() {
 	if s.backend.Live == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "live", Method: http.MethodGet, Path: "/api/v1/live", Summary: "Get rates, latencies and backlog per cluster, node and shard, and the busiest devices and clients",
 		Parameters:    []*huma.Param{queryParam("devices", "number of busiest devices to return, and of clients for each measure, 0 to 100", &huma.Schema{Type: huma.TypeInteger, Default: hotDevicesDefault})},
 		DefaultStatus: http.StatusOK,

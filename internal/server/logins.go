@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Logins says whether MQTT clients need credentials.
@@ -29,9 +29,9 @@ func (s *Server) loginRoutes() {
 		return
 	}
 	const path = "/api/v1/device-logins"
-	register(s, auth.Viewer, huma.Operation{OperationID: "device-logins", Method: http.MethodGet, Path: path, Summary: "Get the MQTT authentication mode", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "device-logins", Method: http.MethodGet, Path: path, Summary: "Get the MQTT authentication mode", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.DeviceLogins, error) { return l.DeviceLogins(ctx) })
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "login-refusals", Method: http.MethodGet, Path: path + "/refusals", Summary: "List rejected MQTT logins with cause and remedy, newest first",
 		Description: "Each node keeps the last 1,000 in memory.",
 		Parameters:  []*huma.Param{queryParam("client", "filter by client id", stringSchema())}, DefaultStatus: http.StatusOK,
@@ -39,7 +39,7 @@ func (s *Server) loginRoutes() {
 		list, err := l.LoginRefusals(ctx, p.query.Get("client"))
 		return v1.LoginRefusalList{Refusals: notNil(list)}, err
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "set-device-logins", Method: http.MethodPut, Path: path, Summary: "Set the MQTT authentication mode on all nodes", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, in *v1.LoginsRequest) (v1.DeviceLogins, error) {
 		if err := l.SetDeviceLogins(ctx, in.Mode, in.Force); err != nil {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Mappings keeps the rules by which messages in other forms become telemetry.
@@ -33,7 +33,7 @@ func (s *Server) mappingRoutes(mux *http.ServeMux) {
 	if m == nil {
 		return
 	}
-	c := collection{Server: s, path: "/api/v1/mappings", noun: "mapping", kind: "mapping", role: auth.Operator, bytesMax: mappingBytesMax}
+	c := collection{Server: s, path: "/api/v1/mappings", noun: "mapping", kind: "mapping", role: rbac.Operator, bytesMax: mappingBytesMax}
 	listRoute(c, "List mappings, which convert messages on custom topics to telemetry", m.Mappings,
 		func(l []v1.Mapping) mappingList { return mappingList{l} })
 	getTextRoute(c, mux, m.Mappings, func(m v1.Mapping) (string, string) { return m.Name, m.Rules })

@@ -7,12 +7,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // mappingTestRoute is for operators, because they could store the same values by saving the rules.
 func (s *Server) mappingTestRoute(mux *http.ServeMux) {
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "test-mapping", Method: http.MethodPost, Path: "/api/v1/mappings/test", Summary: "Read recent messages with rules, without saving them",
 		Description: "Uses the nodes' samples of mapped and unread topics, and the quarantine. Only administrators get the payloads.",
 		RequestBody: &huma.RequestBody{Required: true, Content: jsonResponse[v1.MappingTestRequest](s, "").Content},
@@ -39,7 +39,7 @@ func (s *Server) testMapping(w http.ResponseWriter, r *http.Request, p *params) 
 		return err
 	}
 	defer release()
-	result, err := s.backend.Mappings.TestMapping(r.Context(), &req, s.Who(r).Scope == nil && s.checkRole(r, auth.Admin).open())
+	result, err := s.backend.Mappings.TestMapping(r.Context(), &req, s.Who(r).Scope == nil && s.checkRole(r, rbac.Admin).open())
 	result.Messages = notNil(result.Messages)
 	return respond(w, result, err)
 }

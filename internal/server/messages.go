@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Messages lets people watch and publish on MQTT topics.
@@ -45,7 +45,7 @@ func (s *Server) messageRoutes() {
 	if s.backend.Messages == nil {
 		return
 	}
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "watch-messages", Method: http.MethodGet, Path: messagesPath, DefaultStatus: http.StatusOK,
 		Summary: "Watch the messages of a topic filter, with the outcome of each",
 		Description: "The first request starts the watch. Repeat it with next as the cursor, about once a second. Each node samples " +
@@ -55,7 +55,7 @@ func (s *Server) messageRoutes() {
 			queryParam("retained", "also list retained messages", &huma.Schema{Type: huma.TypeBoolean}),
 		}, pageParams(v1.MessagesLimitMax)...),
 	}, s.watchMessages)
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "publish-message", Method: http.MethodPost, Path: messagesPath, DefaultStatus: http.StatusOK,
 		Summary:      "Publish one message on an MQTT topic, and get its outcome",
 		Description:  "MQTT policies do not apply. After status 503 the message may have been delivered. A token with the action publish needs only the operator role.",

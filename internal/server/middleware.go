@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/sigv4"
 	"github.com/sluice-iot/sluice/internal/features/audit"
@@ -128,7 +128,7 @@ func (s *Server) router(mux *http.ServeMux) http.Handler {
 		h, pattern := mux.Handler(r)
 		if pattern != "" {
 			infoOf(r.Context()).route = pattern
-			if s.cfg.BeforeRead != nil && scopedRoutes[pattern].action == auth.PermitRead {
+			if s.cfg.BeforeRead != nil && scopedRoutes[pattern].action == rbac.PermitRead {
 				r = r.WithContext(s.cfg.BeforeRead(r.Context()))
 			}
 			r = s.prepared(r)

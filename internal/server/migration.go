@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Migration moves the cluster from the embedded store to a database. No result or error contains a password.
@@ -25,17 +25,17 @@ func (s *Server) migrationRoutes() {
 		return
 	}
 	const path = "/api/v1/store/migration"
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "store-migration", Method: http.MethodGet, Path: path, DefaultStatus: http.StatusOK,
 		Summary: "Show the progress of the migration to a database",
 	}, func(ctx context.Context, _ *params) (v1.Migration, error) { return migration.Status(ctx) })
-	receiveAt(s, auth.Admin, huma.Operation{
+	receiveAt(s, rbac.Admin, huma.Operation{
 		OperationID: "start-store-migration", Method: http.MethodPut, Path: path, Summary: "Move from the embedded store to a database",
 		Description: "The cluster copies its files, compares the result and switches, while it keeps serving. It cannot switch back.",
 	}, func(ctx context.Context, _ *params, q *v1.MigrationRequest) (v1.Migration, error) {
 		return migration.Start(ctx, *q)
 	})
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "cancel-store-migration", Method: http.MethodDelete, Path: path, Summary: "Cancel the migration to a database",
 	}, func(ctx context.Context, _ *params) error { return migration.Cancel(ctx) })
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly/scoring"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Models manages trained models. Its methods return ErrNotFound for an unknown model or version, and are harmless to repeat.
@@ -52,24 +52,24 @@ func (s *Server) modelRoutes(mux *http.ServeMux) {
 	if models == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "models", Method: http.MethodGet, Path: modelsPath, Summary: "List trained models with versions, assignments and status", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.ModelList, error) {
 		list, err := models.List(ctx)
 		return v1.ModelList{Models: notNil(list)}, err
 	})
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "model", Method: http.MethodGet, Path: modelPath, Summary: "Get a model", Parameters: modelParams(), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.Model, error) { return models.Model(ctx, p.path("name")) })
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "delete-model", Method: http.MethodDelete, Path: modelPath, Summary: "Delete an unassigned model; its outputs remain", Parameters: modelParams(),
 	}, func(ctx context.Context, p *params) error { return models.Delete(ctx, p.path("name"), 0) })
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "assign-model", Method: http.MethodPost, Path: modelPath + "/assign", Summary: "Run a version of a model on groups or devices", Parameters: modelParams(),
 	}, func(ctx context.Context, p *params, to *v1.ModelTargets) (v1.ModelAssignments, error) {
 		return models.Assign(ctx, p.path("name"), *to)
 	})
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "unassign-model", Method: http.MethodPost, Path: modelPath + "/unassign", Summary: "Stop running a model on groups or devices", Parameters: modelParams(),
 	}, func(ctx context.Context, p *params, from *v1.ModelTargets) (v1.ModelAssignments, error) {
 		return models.Unassign(ctx, p.path("name"), *from)
@@ -79,7 +79,7 @@ func (s *Server) modelRoutes(mux *http.ServeMux) {
 
 func (s *Server) modelVersionRoutes(mux *http.ServeMux) {
 	file := map[string]*huma.MediaType{octets: {}}
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "add-model", Method: http.MethodPost, Path: modelPath + "/versions", Summary: "Upload an ONNX model or a trained detector as the next version",
 		Parameters: modelParams(
 			queryParam("features", "comma-separated features, one for each input column; default: from the file", stringSchema()),
@@ -89,11 +89,11 @@ func (s *Server) modelVersionRoutes(mux *http.ServeMux) {
 		RequestBody: &huma.RequestBody{Required: true, Content: file},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.ModelVersion](s, "Stored durably; survives the loss of a zone")},
 	}, s.addModel)
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "model-file", Method: http.MethodGet, Path: modelVersionPath + "/file", Summary: "Download a version of a model",
 		Parameters: modelParams(pathParam("version", "version number")), Responses: map[string]*huma.Response{"200": {Description: "The uploaded file", Content: file}},
 	}, s.modelFile)
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "delete-model-version", Method: http.MethodDelete, Path: modelVersionPath, Summary: "Delete an unassigned version of a model",
 		Parameters: modelParams(pathParam("version", "version number")),
 	}, func(ctx context.Context, p *params) error {

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Notifications manages receivers and silences. Its methods return ErrInvalid for an invalid request, and
@@ -40,7 +40,7 @@ func (s *Server) notificationRoutes() {
 func (s *Server) receiverRoutes(n Notifications) {
 	const path = "/api/v1/receivers"
 	name := []*huma.Param{pathParam("name", "receiver name")}
-	c := collection{Server: s, path: path, noun: "receiver", kind: "receiver", role: auth.Admin, bytesMax: receiverBodyBytesMax}
+	c := collection{Server: s, path: path, noun: "receiver", kind: "receiver", role: rbac.Admin, bytesMax: receiverBodyBytesMax}
 	listRoute(c, "List notification receivers and their delivery status, without secrets", n.Receivers,
 		func(l []v1.Receiver) v1.ReceiverList { return v1.ReceiverList{Receivers: l} })
 	const secrets = "url, headers, template, secret and password are write-only. If all are omitted, an existing receiver keeps them, " +
@@ -53,7 +53,7 @@ func (s *Server) receiverRoutes(n Notifications) {
 		return r, err
 	})
 	deleteRoute(c, "Delete a receiver and its undelivered notifications", n.RemoveReceiver)
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "test-receiver", Method: http.MethodPost, Path: path + "/{name}/test", Summary: "Send a test notification and return the receiver's response",
 		Parameters: name, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.ReceiverTest, error) {
@@ -65,7 +65,7 @@ func (s *Server) silenceRoutes(n Notifications) {
 	const path = "/api/v1/silences"
 	listRoute(collection{Server: s, path: path}, "List active and scheduled silences", n.Silences,
 		func(l []v1.Silence) v1.SilenceList { return v1.SilenceList{Silences: l} })
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "create-silence", Method: http.MethodPost, Path: path, Summary: "Hold back the notifications of matching alerts", DefaultStatus: http.StatusCreated,
 		Description: "Alerts that are still open when the silence ends are sent then.",
 	}, func(ctx context.Context, req *v1.SilenceRequest) (v1.Silence, error) {
@@ -75,7 +75,7 @@ func (s *Server) silenceRoutes(n Notifications) {
 		}
 		return made, err
 	})
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "remove-silence", Method: http.MethodDelete, Path: path + "/{id}", Summary: "End a silence", Parameters: []*huma.Param{pathParam("id", "silence id")},
 	}, func(ctx context.Context, p *params) error { return n.RemoveSilence(ctx, p.path("id")) })
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 )
@@ -20,14 +21,14 @@ func (s *Server) Mount(p Pages) { s.pages = p }
 // Who is it that sends a request, as far as that is known. Whoever shows nothing that counts has no name.
 func (s *Server) Who(r *http.Request) auth.Principal {
 	if s.backend.Guard == nil {
-		return auth.Principal{Role: auth.Admin}
+		return auth.Principal{Role: rbac.Admin}
 	}
 	return s.backend.Guard.Who(r)
 }
 
 // Allow returns nil if whoever asks for a page has a role. As for a route, a refusal is in the audit log, and bad tokens
 // are answered slowly.
-func (s *Server) Allow(r *http.Request, need auth.Role) *httpauth.Refusal {
+func (s *Server) Allow(r *http.Request, need rbac.Role) *httpauth.Refusal {
 	if s.backend.Guard == nil {
 		return nil
 	}

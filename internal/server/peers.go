@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Peers manages comparisons between devices, and the minimum changes that they share with the detectors. Its methods return
@@ -31,13 +31,13 @@ func (s *Server) peerRoutes() {
 	name := func(more ...*huma.Param) []*huma.Param {
 		return append([]*huma.Param{pathParam("name", "name of the comparison")}, more...)
 	}
-	c := collection{Server: s, path: "/api/v1/peers", noun: "peers", kind: "peers", role: auth.Operator, setVerb: "set", deleteVerb: "delete"}
+	c := collection{Server: s, path: "/api/v1/peers", noun: "peers", kind: "peers", role: rbac.Operator, setVerb: "set", deleteVerb: "delete"}
 	listRoute(c, "List comparisons between devices, with their status", peers.List, func(l []v1.Peers) v1.PeersList { return v1.PeersList{Comparisons: l} })
 	setRoute(c, "Compare devices with their peers", "", func(ctx context.Context, name string, c v1.PeerComparison) (v1.PeerComparison, error) {
 		return c, peers.Set(ctx, name, c)
 	})
 	deleteRoute(c, "Delete a comparison and close its alerts", peers.Delete)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "peer-band", Method: http.MethodGet, Path: path + "/devices/{id}", Summary: "Get a device's means within the band of its peers",
 		Description: "The period has at most 2,000 steps; default: the last 72.", DefaultStatus: http.StatusOK,
 		Parameters: name(append(periodParams(), pathParam("id", "device"), queryParam("sensor", "default: the first of the comparison", stringSchema()))...),
@@ -49,7 +49,7 @@ func (s *Server) peerRoutes() {
 		}
 		return peers.Band(ctx, p.path("name"), device, p.query.Get("sensor"), from, to)
 	})
-	receiveAt(s, auth.Operator, huma.Operation{
+	receiveAt(s, rbac.Operator, huma.Operation{
 		OperationID: "set-min-change", Method: http.MethodPut, Path: "/api/v1/anomalies/min-changes/{sensor}",
 		Summary: "Set the smallest change of a sensor that may raise an anomaly", Parameters: []*huma.Param{pathParam("sensor", "name")},
 	}, func(ctx context.Context, p *params, c *v1.MinChange) (v1.MinChange, error) {

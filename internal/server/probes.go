@@ -9,7 +9,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -38,11 +39,11 @@ func (s *Server) probeRoutes() {
 	if p := s.backend.Probes; p != nil {
 		started, serving = p.Started, p.Serving
 	}
-	register(s, auth.Anybody, huma.Operation{OperationID: "health", Method: http.MethodGet, Path: "/healthz", Summary: "Liveness probe: the process is running", DefaultStatus: http.StatusOK},
+	register(s, rbac.Anybody, huma.Operation{OperationID: "health", Method: http.MethodGet, Path: "/healthz", Summary: "Liveness probe: the process is running", DefaultStatus: http.StatusOK},
 		func(context.Context, *params) (simple, error) { return simple{Status: "ok", Node: s.cfg.Node}, nil })
-	register(s, auth.Anybody, huma.Operation{OperationID: "started", Method: http.MethodGet, Path: "/startupz", Summary: "Startup probe: the node has caught up", DefaultStatus: http.StatusOK},
+	register(s, rbac.Anybody, huma.Operation{OperationID: "started", Method: http.MethodGet, Path: "/startupz", Summary: "Startup probe: the node has caught up", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (simple, error) { return s.probed("started", started(ctx)) })
-	register(s, auth.Anybody, huma.Operation{
+	register(s, rbac.Anybody, huma.Operation{
 		OperationID: "ready", Method: http.MethodGet, Path: "/readyz", Summary: "Readiness probe: the node accepts writes", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
 			queryParam("scope", "cluster (default): every shard accepts writes; node: this node should receive clients, for load balancers", stringSchema()),
@@ -77,7 +78,7 @@ func (s *Server) fit(grace time.Duration) error {
 
 func (s *Server) probed(status string, err error) (simple, error) {
 	out := simple{Status: status, Node: s.cfg.Node}
-	if but := (*ReadyButError)(nil); errors.As(err, &but) {
+	if but := (*apitype.ReadyButError)(nil); errors.As(err, &but) {
 		out.Cause = but.Cause
 	} else if err != nil {
 		return simple{}, unavailableProblem(err, 0)

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/shard/query/promql/engine"
 )
 
@@ -67,7 +67,7 @@ func (a *prometheusAPI) route(mux *http.ServeMux, method, path, summary string, 
 		Responses:   map[string]*huma.Response{"200": {Description: "Success", Content: map[string]*huma.MediaType{"application/json": {}}}},
 	}
 	a.s.forms[method+" "+op.Path] = prometheusError
-	a.s.plain(mux, auth.Viewer, op, func(w http.ResponseWriter, r *http.Request, _ *params) error {
+	a.s.plain(mux, rbac.Viewer, op, func(w http.ResponseWriter, r *http.Request, _ *params) error {
 		p, err := readPrometheusParams(w, r, parameters)
 		if err == nil {
 			err = a.serve(r.Context(), w, p, handle)

@@ -17,7 +17,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 )
 
@@ -57,12 +57,12 @@ func (s *Server) provisionRoutes(mux *http.ServeMux) {
 	}}
 	answer := jsonResponse[Provisioned](s, "A PEM request gets a PEM response, with one configuration entry per line before the certificate")
 	answer.Content[pemType] = &huma.MediaType{Schema: stringSchema()}
-	s.plain(mux, auth.Anybody, huma.Operation{
+	s.plain(mux, rbac.Anybody, huma.Operation{
 		OperationID: "provision", Method: http.MethodPost, Path: "/api/v1/provision", Summary: "Provision a device with a claim, or renew its certificate",
 		Description: "Send the claim as a bearer token or client certificate. Pass template parameters in the query string or JSON body.",
 		RequestBody: body, Responses: map[string]*huma.Response{"200": answer},
 	}, s.provision)
-	s.plain(mux, auth.Anybody, huma.Operation{
+	s.plain(mux, rbac.Anybody, huma.Operation{
 		OperationID: "provision-certificate", Method: http.MethodPost, Path: "/api/v1/provision/certificates", Summary: "Issue a certificate for later registration",
 		Description: "First step of AWS IoT Core fleet provisioning. Within one hour, call POST /api/v1/provision with the certificateOwnershipToken.",
 		RequestBody: body, Responses: map[string]*huma.Response{"200": jsonResponse[provision.Issued](s, "The certificate, which grants no access until it is registered")},

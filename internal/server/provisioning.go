@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 )
 
@@ -33,7 +33,7 @@ func (s *Server) provisioningRoutes(mux *http.ServeMux) {
 	if b == nil {
 		return
 	}
-	c := collection{Server: s, path: "/api/v1/provisioning-templates", noun: "provisioning-template", kind: "template", role: auth.Admin}
+	c := collection{Server: s, path: "/api/v1/provisioning-templates", noun: "provisioning-template", kind: "template", role: rbac.Admin}
 	c.bytesMax = provision.TemplateBytesMax
 	listRoute(c, "List provisioning templates", b.Templates, func(l []v1.Template) v1.TemplateList { return v1.TemplateList{Templates: l} })
 	getTextRoute(c, mux, b.Templates, func(t v1.Template) (string, string) { return t.Name, t.Text })
@@ -41,9 +41,9 @@ func (s *Server) provisioningRoutes(mux *http.ServeMux) {
 	deleteRoute(c, "Delete a provisioning template, keeping its devices", b.RemoveTemplate)
 
 	const claims = "/api/v1/claims"
-	c = collection{Server: s, path: claims, noun: "claim", role: auth.Operator, readRole: auth.Operator, deleteVerb: "revoke"}
+	c = collection{Server: s, path: claims, noun: "claim", role: rbac.Operator, readRole: rbac.Operator, deleteVerb: "revoke"}
 	listRoute(c, "List provisioning claims", b.Claims, func(l []v1.Claim) v1.ClaimList { return v1.ClaimList{Claims: l} })
-	receive(s, auth.Operator, huma.Operation{OperationID: "create-claim", Method: http.MethodPost, Path: claims, Summary: "Create a claim; its secret is shown only once", DefaultStatus: http.StatusCreated},
+	receive(s, rbac.Operator, huma.Operation{OperationID: "create-claim", Method: http.MethodPost, Path: claims, Summary: "Create a claim; its secret is shown only once", DefaultStatus: http.StatusCreated},
 		func(ctx context.Context, req *v1.ClaimRequest) (v1.NewClaim, error) {
 			out, err := b.CreateClaim(ctx, *req)
 			infoOf(ctx).entry.Detail(map[string]string{"name": out.Name}) // a random one is not in the request

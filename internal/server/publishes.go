@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/mqttingest"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -37,7 +37,7 @@ var refusalCodes = map[telemetry.Refusal]byte{
 }
 
 func (s *Server) publishesRoute() {
-	receive(s, auth.Telemetry, huma.Operation{
+	receive(s, rbac.Telemetry, huma.Operation{
 		OperationID: "publish-batch", Method: http.MethodPost, Path: "/api/v1/telemetry/publishes", Summary: "Publish telemetry by topic, with one acknowledgement for each publish",
 		Description:   "For programs with an API token but no MQTT credentials, such as sluice import. A topic that begins with $aws/rules/NAME/ reaches no subscriber. Returns 503 if an outcome is unknown: resend the batch with dup set.",
 		DefaultStatus: http.StatusOK, MaxBodyBytes: publishesBytesMax,

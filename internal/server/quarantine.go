@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // replayLimit bounds the messages of one request. Each request reads the whole quarantine, so it is not small.
@@ -31,7 +31,7 @@ func (p *params) quarantineQuery() QuarantineQuery {
 }
 
 func (s *Server) replayAllRoute() {
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "replay-quarantine", Method: http.MethodPost, Path: "/api/v1/quarantine/replay", DefaultStatus: http.StatusOK,
 		Summary:     "Replay quarantined messages, oldest first",
 		Description: "Policies do not apply to a replay. While the response has next, repeat the request with that cursor.",

@@ -15,7 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
 	"github.com/sluice-iot/sluice/shard/query/aggregate"
 	"github.com/sluice-iot/sluice/store"
@@ -39,7 +39,7 @@ func (s *Server) readingRoutes(mux *http.ServeMux) {
 	ok := jsonResponse[v1.ReadingList](s, "Readings in time order, or a BucketList if step is set; the Link header with rel=next points to the next page")
 	jsonResponse[v1.BucketList](s, "") // names its schema
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvHeader + "2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "readings", Method: http.MethodGet, Path: "/api/v1/devices/{id}/readings", Summary: "Query a device's readings, including unflushed readings",
 		Parameters: append(rowsParams(), pathParam("id", "device")),
 		Responses:  map[string]*huma.Response{"200": ok},

@@ -8,22 +8,22 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
 // redacted lists the routes that return settings as stored, with the role that may change those. Other callers get them without
 // embedded secrets.
-var redacted = map[string]auth.Role{
-	"GET /api/v1/provisioning-templates/{name}": auth.Admin,
-	"GET /api/v1/policies/{name}":               auth.Admin,
-	"GET /api/v1/receivers":                     auth.Admin,
-	"GET /api/v1/mappings/{name}":               auth.Operator,
-	"GET /api/v1/rules":                         auth.Operator,
-	"GET /api/v1/rules/{name}":                  auth.Operator,
-	"GET /api/v1/dashboards":                    auth.Operator,
-	"GET /api/v1/dashboards/{name}":             auth.Operator,
+var redacted = map[string]rbac.Role{
+	"GET /api/v1/provisioning-templates/{name}": rbac.Admin,
+	"GET /api/v1/policies/{name}":               rbac.Admin,
+	"GET /api/v1/receivers":                     rbac.Admin,
+	"GET /api/v1/mappings/{name}":               rbac.Operator,
+	"GET /api/v1/rules":                         rbac.Operator,
+	"GET /api/v1/rules/{name}":                  rbac.Operator,
+	"GET /api/v1/dashboards":                    rbac.Operator,
+	"GET /api/v1/dashboards/{name}":             rbac.Operator,
 }
 
 func (s *Server) secretFields() redact.Fields {
@@ -34,7 +34,7 @@ func (s *Server) secretFields() redact.Fields {
 }
 
 // hasRole reports whether the sender of a request has all permissions of a role.
-func (s *Server) hasRole(r *http.Request, role auth.Role) bool {
+func (s *Server) hasRole(r *http.Request, role rbac.Role) bool {
 	who := s.Who(r)
 	return who.Role.May(role) && who.Scope == nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Resizer changes the number of shards.
@@ -34,7 +34,7 @@ func (s *Server) resizeRoutes() {
 		return
 	}
 	const path = "/api/v1/cluster/shards"
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "sharding", Method: http.MethodGet, Path: path, Summary: "Get the shard count, resize progress or a resize plan", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{queryParam("to", "target shard count to plan for", &huma.Schema{Type: huma.TypeInteger})},
 	}, func(ctx context.Context, p *params) (v1.Sharding, error) {
@@ -44,12 +44,12 @@ func (s *Server) resizeRoutes() {
 		}
 		return s.backend.Resizer.Sharding(ctx, to)
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "resize", Method: http.MethodPut, Path: path, Summary: "Split or merge shards", DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, r *v1.ResizeRequest) (v1.ResizeRequest, error) {
 		return *r, s.backend.Resizer.Resize(ctx, r.Shards)
 	})
-	s.act(auth.Admin, huma.Operation{OperationID: "cancel-resize", Method: http.MethodDelete, Path: path + "/resize", Summary: "Cancel a shard resize"},
+	s.act(rbac.Admin, huma.Operation{OperationID: "cancel-resize", Method: http.MethodDelete, Path: path + "/resize", Summary: "Cancel a shard resize"},
 		func(ctx context.Context, _ *params) error { return s.backend.Resizer.CancelResize(ctx) })
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // The routes that return the payloads of retained messages.
@@ -42,7 +42,7 @@ func (s *Server) retainedRoutes() {
 	if s.backend.Retained == nil {
 		return
 	}
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "retained", Method: http.MethodGet, Path: retainedPath, Summary: "List retained messages by topic",
 		Description: "With payload=false, or a token with the action watch, this needs only the viewer role.",
 		Parameters: append([]*huma.Param{
@@ -63,7 +63,7 @@ func (s *Server) retainedRoutes() {
 		})
 		return list, err
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "clear-retained", Method: http.MethodDelete, Path: retainedPath, Summary: "Delete retained messages; subscribers receive an empty message for each, as MQTT specifies",
 		Parameters: append([]*huma.Param{
 			queryParam("filter", "MQTT topic filter; required", stringSchema()),

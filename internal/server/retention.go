@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Retention manages the rules that expire readings by sensor and group.
@@ -25,7 +25,7 @@ func (s *Server) retentionRoutes() {
 		return
 	}
 	const path = "/api/v1/retention"
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "retention-rules", Method: http.MethodGet, Path: path, Summary: "List retention rules", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.RetentionRules, error) {
 		return s.backend.Retention.RetentionRules(ctx)
@@ -37,7 +37,7 @@ func (s *Server) retentionRoutes() {
 			queryParam("dry_run", "Only report the effect.", &huma.Schema{Type: huma.TypeBoolean}),
 			queryParam("confirm", "Required if some readings would be kept for less time.", &huma.Schema{Type: huma.TypeBoolean}))
 	}
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "set-retention", Method: http.MethodPut, Path: path, Summary: "Create or replace a retention rule", DefaultStatus: http.StatusOK,
 		Description: "Older readings are permanently replaced by hourly rollups.",
 		Parameters:  parameters(required(queryParam("keep", "Whole hours or days, such as 30d, or forever.", stringSchema()))),
@@ -47,7 +47,7 @@ func (s *Server) retentionRoutes() {
 		}
 		return s.changeRetention(ctx, p)
 	})
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "delete-retention", Method: http.MethodDelete, Path: path, Summary: "Delete a retention rule", DefaultStatus: http.StatusOK,
 		Description: "Its readings then follow the remaining rules, which may be shorter.", Parameters: parameters(),
 	}, s.changeRetention)
@@ -55,7 +55,7 @@ func (s *Server) retentionRoutes() {
 }
 
 func (s *Server) resumeRetentionRoute() {
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "resume-retention", Method: http.MethodPost, Path: "/api/v1/retention/resume", DefaultStatus: http.StatusOK,
 		Summary:    "Resume the retention rules after a restore or recovery",
 		Parameters: []*huma.Param{queryParam("confirm", "Without it, the effect is only reported.", &huma.Schema{Type: huma.TypeBoolean})},

@@ -8,8 +8,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 )
 
@@ -50,19 +50,19 @@ func (s *Server) rolloutRoutes() {
 	id := func(more ...*huma.Param) []*huma.Param {
 		return append([]*huma.Param{pathParam("id", "rollout")}, more...)
 	}
-	register(s, auth.Viewer, huma.Operation{OperationID: "rollouts", Method: http.MethodGet, Path: path, Summary: "List firmware rollouts", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "rollouts", Method: http.MethodGet, Path: path, Summary: "List firmware rollouts", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.RolloutList, error) {
 			list, err := r.List(ctx)
 			return v1.RolloutList{Rollouts: notNil(list)}, err
 		})
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "start-rollout", Method: http.MethodPost, Path: path, Summary: "Start a staged OTA firmware rollout with telemetry monitoring",
 		DefaultStatus: http.StatusCreated, MaxBodyBytes: rolloutBodyBytesMax,
 	}, func(ctx context.Context, in *RolloutRequest) (rolloutspec.Rollout, error) {
 		out, err := r.Start(ctx, rolloutspec.Request(*in))
 		return out, rolloutError(err)
 	})
-	register(s, auth.Viewer, huma.Operation{OperationID: "rollout", Method: http.MethodGet, Path: path + "/{id}", Summary: "Get a rollout's progress and device health", Parameters: id(), DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "rollout", Method: http.MethodGet, Path: path + "/{id}", Summary: "Get a rollout's progress and device health", Parameters: id(), DefaultStatus: http.StatusOK},
 		func(ctx context.Context, p *params) (rolloutspec.Rollout, error) { return r.Get(ctx, p.path("id")) })
 	for _, o := range []struct {
 		name, summary string
@@ -73,15 +73,15 @@ func (s *Server) rolloutRoutes() {
 		{"advance", "Advance a rollout to the next stage, overriding health checks", Rollouts.Advance},
 		{"cancel", "Cancel a rollout; updated devices keep the firmware", Rollouts.Cancel},
 	} {
-		s.act(auth.Operator, huma.Operation{OperationID: o.name + "-rollout", Method: http.MethodPost, Path: path + "/{id}/" + o.name, Summary: o.summary, Parameters: id()},
+		s.act(rbac.Operator, huma.Operation{OperationID: o.name + "-rollout", Method: http.MethodPost, Path: path + "/{id}/" + o.name, Summary: o.summary, Parameters: id()},
 			func(ctx context.Context, p *params) error { return rolloutError(o.do(r, ctx, p.path("id"))) })
 	}
-	s.act(auth.Operator, huma.Operation{
+	s.act(rbac.Operator, huma.Operation{
 		OperationID: "roll-back", Method: http.MethodPost, Path: path + "/{id}/rollback", Summary: "Halt a rollout and roll devices back to their previous version",
 		Parameters: id(queryParam("fallback", "fallback for devices whose previous version is unknown or not uploaded", stringSchema())),
 	}, func(ctx context.Context, p *params) error {
 		return rolloutError(r.RollBack(ctx, p.path("id"), p.query.Get("fallback")))
 	})
-	s.act(auth.Operator, huma.Operation{OperationID: "delete-rollout", Method: http.MethodDelete, Path: path + "/{id}", Summary: "Delete a finished rollout and its jobs", Parameters: id()},
+	s.act(rbac.Operator, huma.Operation{OperationID: "delete-rollout", Method: http.MethodDelete, Path: path + "/{id}", Summary: "Delete a finished rollout and its jobs", Parameters: id()},
 		func(ctx context.Context, p *params) error { return rolloutError(r.Delete(ctx, p.path("id"))) })
 }

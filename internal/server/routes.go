@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -136,12 +136,12 @@ func marshalBody(w io.Writer, v any) error {
 }
 
 // operation completes the description of a route, and says who may use it.
-func (s *Server) operation(role auth.Role, op huma.Operation) huma.Operation {
+func (s *Server) operation(role rbac.Role, op huma.Operation) huma.Operation {
 	s.roles[op.Method+" "+op.Path] = role
-	if op.Method != http.MethodGet && (role == auth.Operator || role == auth.Admin) {
+	if op.Method != http.MethodGet && (role == rbac.Operator || role == rbac.Admin) {
 		s.acts[op.Method+" "+op.Path] = &op
 	}
-	if role != auth.Anybody {
+	if role != rbac.Anybody {
 		op.Security = []map[string][]string{{"token": {string(role)}}}
 	}
 	op.SkipValidateParams = true // params does it, with better words
@@ -156,7 +156,7 @@ func (s *Server) operation(role auth.Role, op huma.Operation) huma.Operation {
 }
 
 // register adds a JSON route without a body.
-func register[B any](s *Server, role auth.Role, op huma.Operation, handle func(context.Context, *params) (B, error)) {
+func register[B any](s *Server, role rbac.Role, op huma.Operation, handle func(context.Context, *params) (B, error)) {
 	op = s.operation(role, op)
 	status := op.DefaultStatus
 	huma.Register(s.huma, op, func(ctx context.Context, p *params) (*output[B], error) {
@@ -172,7 +172,7 @@ func register[B any](s *Server, role auth.Role, op huma.Operation, handle func(c
 }
 
 // receive adds a JSON route with a body.
-func receive[In, Out any](s *Server, role auth.Role, op huma.Operation, handle func(context.Context, *In) (Out, error)) {
+func receive[In, Out any](s *Server, role rbac.Role, op huma.Operation, handle func(context.Context, *In) (Out, error)) {
 	op = s.operation(role, op)
 	status := op.DefaultStatus
 	huma.Register(s.huma, op, func(ctx context.Context, in *struct{ Body In }) (*output[Out], error) {
@@ -188,7 +188,7 @@ func receive[In, Out any](s *Server, role auth.Role, op huma.Operation, handle f
 }
 
 // act adds a route that does something to what its path names, and has nothing to say.
-func (s *Server) act(role auth.Role, op huma.Operation, do func(context.Context, *params) error) {
+func (s *Server) act(role rbac.Role, op huma.Operation, do func(context.Context, *params) error) {
 	op.DefaultStatus = http.StatusNoContent
 	huma.Register(s.huma, s.operation(role, op), func(ctx context.Context, p *params) (*struct{}, error) {
 		if err := p.err(); err != nil {
@@ -202,22 +202,22 @@ func (s *Server) act(role auth.Role, op huma.Operation, do func(context.Context,
 }
 
 func (s *Server) clusterRoutes() {
-	register(s, auth.Viewer, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/api/v1/status", Summary: "Get the status of nodes and shards", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/api/v1/status", Summary: "Get the status of nodes and shards", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.Status, error) { return s.status(ctx) })
-	register(s, auth.Viewer, huma.Operation{OperationID: "ledger", Method: http.MethodGet, Path: "/api/v1/ledger", Summary: "Get message counts by outcome", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "ledger", Method: http.MethodGet, Path: "/api/v1/ledger", Summary: "Get message counts by outcome", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.Ledger, error) {
 			ledger, err := s.backend.Cluster.Ledger(ctx)
 			ledger.Shards = notNil(ledger.Shards)
 			return ledger, err
 		})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "drain", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/drain", Summary: "Drain a node: finish in-flight requests, disconnect clients and transfer leadership",
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
 		node := telemetry.NodeID(p.path("id"))
 		return drained{Node: node, State: v1.NodeDraining}, s.backend.Cluster.Drain(ctx, node)
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "end-drain", Method: http.MethodDelete, Path: "/api/v1/nodes/{id}/drain", Summary: "Return a draining or drained node to service",
 		Parameters: []*huma.Param{pathParam("id", "node")}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (drained, error) {
@@ -225,7 +225,7 @@ func (s *Server) clusterRoutes() {
 		return drained{Node: node, State: v1.NodeAlive}, s.backend.Cluster.EndDrain(ctx, node)
 	})
 
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "evict", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/evict", Summary: "Permanently remove a lost or drained node; its id can be reused with a new data directory",
 		Parameters: []*huma.Param{pathParam("id", "node"), queryParam("force", "proceed even if a quorum depends on the node", &huma.Schema{Type: huma.TypeBoolean})}, DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, p *params) (evicted, error) {
@@ -239,7 +239,7 @@ func (s *Server) clusterRoutes() {
 		return evicted{Node: node}, s.backend.Cluster.Evict(ctx, node)
 	})
 
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "replicas", Method: http.MethodPut, Path: "/api/v1/cluster/replicas", Summary: "Set the replication factor",
 		DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, want *v1.ReplicasRequest) (v1.ReplicasRequest, error) {
@@ -248,7 +248,7 @@ func (s *Server) clusterRoutes() {
 		}
 		return *want, s.backend.Cluster.SetReplicas(ctx, want.Replicas)
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "init", Method: http.MethodPost, Path: "/api/v1/cluster/init", Summary: "Bootstrap a new cluster",
 		DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, want *v1.InitRequest) (v1.Status, error) {
@@ -276,7 +276,7 @@ func notNil[T any](s []T) []T {
 }
 
 // plain adds a route that huma only documents.
-func (s *Server) plain(mux *http.ServeMux, role auth.Role, op huma.Operation, handle func(http.ResponseWriter, *http.Request, *params) error) {
+func (s *Server) plain(mux *http.ServeMux, role rbac.Role, op huma.Operation, handle func(http.ResponseWriter, *http.Request, *params) error) {
 	op = s.operation(role, op)
 	s.huma.OpenAPI().AddOperation(&op)
 	mux.HandleFunc(op.Method+" "+op.Path, func(w http.ResponseWriter, r *http.Request) {
@@ -289,7 +289,7 @@ func (s *Server) plain(mux *http.ServeMux, role auth.Role, op huma.Operation, ha
 }
 
 func (s *Server) plainRoutes(mux *http.ServeMux) {
-	s.roles["GET /metrics"], s.roles["GET /openapi.json"] = auth.Viewer, auth.Anybody
+	s.roles["GET /metrics"], s.roles["GET /openapi.json"] = rbac.Viewer, rbac.Anybody
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.backend.Gatherer, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/openapi+json")

@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -40,7 +40,7 @@ func (s *Server) scalingRoutes() {
 		return
 	}
 	number := &huma.Schema{Type: huma.TypeInteger}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "rebalance", Method: http.MethodGet, Path: "/api/v1/cluster/rebalance", Summary: "Get current or planned replica moves, with each node's load before and after", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{
 			queryParam("add", "comma-separated zones of nodes to add", stringSchema()),
@@ -54,18 +54,18 @@ func (s *Server) scalingRoutes() {
 		}
 		return s.backend.Scaling.Rebalance(ctx, q)
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "leave", Method: http.MethodPost, Path: "/api/v1/cluster/leave", Summary: "Drain nodes for eviction, if the remaining nodes can hold their replicas", DefaultStatus: http.StatusAccepted,
 	}, func(ctx context.Context, r *v1.LeaveRequest) (v1.LeaveRequest, error) {
 		return *r, s.backend.Scaling.Leave(ctx, r.Nodes)
 	})
-	s.act(auth.Viewer, huma.Operation{
+	s.act(rbac.Viewer, huma.Operation{
 		OperationID: "ok-to-stop", Method: http.MethodGet, Path: "/api/v1/nodes/{id}/ok-to-stop", Summary: "Check whether a node can be stopped; returns 409 if a quorum depends on it",
 		Parameters: []*huma.Param{pathParam("id", "node")},
 	}, func(ctx context.Context, p *params) error {
 		return s.backend.Scaling.MayStop(ctx, telemetry.NodeID(p.path("id")))
 	})
-	register(s, auth.Operator, huma.Operation{
+	register(s, rbac.Operator, huma.Operation{
 		OperationID: "shed", Method: http.MethodPost, Path: "/api/v1/nodes/{id}/shed", Summary: "Disconnect some of a node's MQTT clients so that they reconnect through the load balancer", DefaultStatus: http.StatusOK,
 		Parameters: []*huma.Param{pathParam("id", "node"), queryParam("clients", "number of clients, 1 to 10,000", number)},
 	}, func(ctx context.Context, p *params) (out v1.Shed, err error) {
@@ -81,19 +81,19 @@ func (s *Server) scalingRoutes() {
 
 func (s *Server) changeRoutes() {
 	kind := pathParam("name", "pause, upgrade, backup or restore")
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "changes", Method: http.MethodGet, Path: "/api/v1/cluster/changes", Summary: "List cluster changes in progress", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.ChangeList, error) {
 		changes, err := s.backend.Scaling.Changes(ctx)
 		return v1.ChangeList{Changes: notNil(changes)}, err
 	})
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "begin-change", Method: http.MethodPut, Path: "/api/v1/cluster/changes/{name}", Summary: "Acquire or renew the lease for a cluster change; returns 409 if another change is in progress",
 		Parameters: []*huma.Param{kind, queryParam("for", "lease duration, 1s to 7d", stringSchema()), queryParam("id", "owner id; use the same id to renew", stringSchema()), queryParam("what", "human-readable description", stringSchema())},
 	}, func(ctx context.Context, p *params) error {
 		return s.backend.Scaling.BeginChange(ctx, p.path("name"), v1.ChangeRequest{ID: p.query.Get("id"), What: p.query.Get("what"), For: p.query.Get("for")})
 	})
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "end-change", Method: http.MethodDelete, Path: "/api/v1/cluster/changes/{name}", Summary: "Release the lease for a cluster change",
 		Parameters: []*huma.Param{kind, queryParam("id", "release only if held by this owner", stringSchema())},
 	}, func(ctx context.Context, p *params) error {

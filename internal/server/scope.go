@@ -9,14 +9,14 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // scopeRefusal checks a limited credential against the role of a route and scopedRoutes.
-func (s *Server) scopeRefusal(r *http.Request, need auth.Role) *httpauth.Refusal {
+func (s *Server) scopeRefusal(r *http.Request, need rbac.Role) *httpauth.Refusal {
 	scope := s.backend.Guard.Scope(r)
 	route := scopedRoutes[infoOf(r.Context()).route]
 	if scope.Grants(route.action) {
@@ -25,12 +25,12 @@ func (s *Server) scopeRefusal(r *http.Request, need auth.Role) *httpauth.Refusal
 	if refusal := s.backend.Guard.Require(r, need); refusal != nil {
 		return refusal
 	}
-	reads := need == auth.Viewer || need == auth.Anybody && r.Method == http.MethodGet && route.action != ""
-	permitted := route.public || scope.Permits(route.action) || scope.Grants(route.also) || reads && scope.Permits(auth.PermitRead)
+	reads := need == rbac.Viewer || need == rbac.Anybody && r.Method == http.MethodGet && route.action != ""
+	permitted := route.public || scope.Permits(route.action) || scope.Grants(route.also) || reads && scope.Permits(rbac.PermitRead)
 	switch {
 	case !permitted:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the actions %v", scope.Allow)}
-	case route.action == auth.PermitFeed && len(scope.Consumers) > 0 && !slices.Contains(scope.Consumers, firstPathValue(r)):
+	case route.action == rbac.PermitFeed && len(scope.Consumers) > 0 && !slices.Contains(scope.Consumers, firstPathValue(r)):
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this token is limited to the consumers %v", scope.Consumers)}
 	case scope.HasGroups() && route.confine == nil:
 		return &httpauth.Refusal{Status: http.StatusForbidden, Text: "this is not available with access that is limited to device groups"}

@@ -7,37 +7,37 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/shard/device/filter"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // scopedRoute says how limited credentials may use a route. The action read also covers every route of the role viewer.
 type scopedRoute struct {
-	action auth.Permission
+	action rbac.Permission
 	// confine checks a request against device groups, and may add a filter to it. nil refuses callers with groups.
 	confine func(*groupScope, *http.Request) error
 	public  bool
 	// managed requires auth.Scope.Manage of callers with groups, and limits them to those groups.
 	managed bool
 	// also is a second action that admits a token.
-	also auth.Permission
+	also rbac.Permission
 }
 
 // permitManage is the action of the routes that only auth.Scope.Manage opens. No token can list it.
-const permitManage auth.Permission = "manage"
+const permitManage rbac.Permission = "manage"
 
 // scopedRoutes is the only place that admits limited credentials. A route that is not listed refuses all callers with groups.
 var scopedRoutes = func() map[string]scopedRoute {
 	routes := map[string]scopedRoute{}
-	add := func(action auth.Permission, confine func(*groupScope, *http.Request) error, methods string, paths ...string) {
+	add := func(action rbac.Permission, confine func(*groupScope, *http.Request) error, methods string, paths ...string) {
 		for method := range strings.FieldsSeq(methods) {
 			for _, path := range paths {
 				routes[method+" "+path] = scopedRoute{action: action, confine: confine, public: action == ""}
 			}
 		}
 	}
-	manage := func(action auth.Permission, confine func(*groupScope, *http.Request) error, methods string, paths ...string) {
+	manage := func(action rbac.Permission, confine func(*groupScope, *http.Request) error, methods string, paths ...string) {
 		for method := range strings.FieldsSeq(methods) {
 			for _, path := range paths {
 				routes[method+" "+path] = scopedRoute{action: action, confine: confine, managed: true}
@@ -49,49 +49,49 @@ var scopedRoutes = func() map[string]scopedRoute {
 	const consumer = feedPath + "/{name}"
 	add("", withoutDevices, "GET", "/healthz", "/startupz", "/readyz", "/openapi.json", "/ping", "/health")
 
-	add(auth.PermitRead, byPath, "GET", device, device+"/readings", device+"/states", device+"/attributes", device+"/health",
+	add(rbac.PermitRead, byPath, "GET", device, device+"/readings", device+"/states", device+"/attributes", device+"/health",
 		device+"/expected", device+"/forecast", device+"/jobs", device+"/connection")
-	add(auth.PermitRead, byPath, "GET", device+"/trace")
-	add(auth.PermitRead, byWhere, "GET", base+"/devices", base+"/device-count", base+"/health")
-	add(auth.PermitRead, bySelection, "GET", base+"/readings", base+"/latest", exportPath)
-	add(auth.PermitRead, inBackend, "GET", base+"/groups")
-	add(auth.PermitRead, inBackend, "GET", base+"/dashboards", base+"/dashboards/{name}", rulesPath, rulesPath+"/{name}",
+	add(rbac.PermitRead, byPath, "GET", device+"/trace")
+	add(rbac.PermitRead, byWhere, "GET", base+"/devices", base+"/device-count", base+"/health")
+	add(rbac.PermitRead, bySelection, "GET", base+"/readings", base+"/latest", exportPath)
+	add(rbac.PermitRead, inBackend, "GET", base+"/groups")
+	add(rbac.PermitRead, inBackend, "GET", base+"/dashboards", base+"/dashboards/{name}", rulesPath, rulesPath+"/{name}",
 		rulesPath+"/{name}/unevaluated", base+"/quarantine", base+"/quarantine/{id}")
 	for _, path := range []string{"query", "query_range", "series", "labels", "label/{name}/values"} {
-		add(auth.PermitRead, inBackend, "GET POST", prometheusPath+path)
+		add(rbac.PermitRead, inBackend, "GET POST", prometheusPath+path)
 	}
-	add(auth.PermitRead, withoutDevices, "GET POST", prometheusPath+"format_query", prometheusPath+"query_exemplars")
-	add(auth.PermitRead, withoutDevices, "GET", prometheusPath+"metadata", prometheusPath+"rules", prometheusPath+"status/buildinfo")
+	add(rbac.PermitRead, withoutDevices, "GET POST", prometheusPath+"format_query", prometheusPath+"query_exemplars")
+	add(rbac.PermitRead, withoutDevices, "GET", prometheusPath+"metadata", prometheusPath+"rules", prometheusPath+"status/buildinfo")
 
-	add(auth.PermitIngest, inBackend, "POST", base+"/telemetry", base+"/telemetry/publishes", base+"/write", "/write", "/api/v2/write", "/api/v3/write_lp")
-	routes["POST /topics/{topic}"] = scopedRoute{action: auth.PermitIngest, also: auth.PermitPublish, confine: byTopic}
-	add(auth.PermitIngest, withoutDevices, "GET POST", "/query")
-	add(auth.PermitIngest, nil, "POST", base+"/anomalies")
+	add(rbac.PermitIngest, inBackend, "POST", base+"/telemetry", base+"/telemetry/publishes", base+"/write", "/write", "/api/v2/write", "/api/v3/write_lp")
+	routes["POST /topics/{topic}"] = scopedRoute{action: rbac.PermitIngest, also: rbac.PermitPublish, confine: byTopic}
+	add(rbac.PermitIngest, withoutDevices, "GET POST", "/query")
+	add(rbac.PermitIngest, nil, "POST", base+"/anomalies")
 
-	add(auth.PermitFeed, nil, "GET", feedPath, consumer, consumer+"/records")
-	add(auth.PermitFeed, nil, "PUT", consumer)
-	add(auth.PermitFeed, nil, "POST", consumer+"/commit")
+	add(rbac.PermitFeed, nil, "GET", feedPath, consumer, consumer+"/records")
+	add(rbac.PermitFeed, nil, "PUT", consumer)
+	add(rbac.PermitFeed, nil, "POST", consumer+"/commit")
 
-	add(auth.PermitCommands, byPath, "GET", device+"/commands", device+"/commands/{command}")
-	add(auth.PermitCommands, byPath, "POST", device+"/commands", device+"/commands/{command}/cancel")
-	add(auth.PermitCommands, byDeviceParam, "GET", base+"/commands")
-	add(auth.PermitCommands, nil, "GET", base+"/commands/{command}")
-	add(auth.PermitCommands, nil, "POST", base+"/commands", base+"/commands/{command}/cancel")
+	add(rbac.PermitCommands, byPath, "GET", device+"/commands", device+"/commands/{command}")
+	add(rbac.PermitCommands, byPath, "POST", device+"/commands", device+"/commands/{command}/cancel")
+	add(rbac.PermitCommands, byDeviceParam, "GET", base+"/commands")
+	add(rbac.PermitCommands, nil, "GET", base+"/commands/{command}")
+	add(rbac.PermitCommands, nil, "POST", base+"/commands", base+"/commands/{command}/cancel")
 
-	add(auth.PermitShadows, byPath, "GET POST PATCH DELETE", device+"/shadow", device+"/shadows/{name}")
-	add(auth.PermitShadows, byPath, "GET POST DELETE", "/things/{thing}/shadow")
-	add(auth.PermitShadows, byPath, "GET", device+"/shadows", "/api/things/shadow/ListNamedShadowsForThing/{thing}")
+	add(rbac.PermitShadows, byPath, "GET POST PATCH DELETE", device+"/shadow", device+"/shadows/{name}")
+	add(rbac.PermitShadows, byPath, "GET POST DELETE", "/things/{thing}/shadow")
+	add(rbac.PermitShadows, byPath, "GET", device+"/shadows", "/api/things/shadow/ListNamedShadowsForThing/{thing}")
 
-	add(auth.PermitAlerts, inBackend, "GET", base+"/alerts", base+"/alerts/summary", base+"/alerts/{id}")
-	add(auth.PermitAlerts, inBackend, "POST", base+"/alerts/ack", base+"/alerts/normal")
-	add(auth.PermitAlerts, byPath, "PUT DELETE", device+"/maintenance")
-	add(auth.PermitAlerts, nil, "GET", base+"/anomalies/stream")
-	add(auth.PermitAlerts, inBackend, "GET", base+"/silences")
-	manage(auth.PermitAlerts, inBackend, "POST", base+"/silences")
-	manage(auth.PermitAlerts, inBackend, "DELETE", base+"/silences/{id}")
+	add(rbac.PermitAlerts, inBackend, "GET", base+"/alerts", base+"/alerts/summary", base+"/alerts/{id}")
+	add(rbac.PermitAlerts, inBackend, "POST", base+"/alerts/ack", base+"/alerts/normal")
+	add(rbac.PermitAlerts, byPath, "PUT DELETE", device+"/maintenance")
+	add(rbac.PermitAlerts, nil, "GET", base+"/anomalies/stream")
+	add(rbac.PermitAlerts, inBackend, "GET", base+"/silences")
+	manage(rbac.PermitAlerts, inBackend, "POST", base+"/silences")
+	manage(rbac.PermitAlerts, inBackend, "DELETE", base+"/silences/{id}")
 
-	manage(auth.PermitPlan, withoutDevices, "GET", base+"/settings")
-	manage(auth.PermitPlan, inBackend, "POST", base+"/settings/plan")
+	manage(rbac.PermitPlan, withoutDevices, "GET", base+"/settings")
+	manage(rbac.PermitPlan, inBackend, "POST", base+"/settings/plan")
 	manage(permitManage, inBackend, "POST", base+"/settings", rulesPath+"/test", base+"/credentials")
 	manage(permitManage, onlyRules, "GET", base+"/settings/{kind}")
 	manage(permitManage, byOwnRule, "PUT DELETE", rulesPath+"/{name}")
@@ -101,10 +101,10 @@ var scopedRoutes = func() map[string]scopedRoute {
 	manage(permitManage, byPath, "PUT", device+"/state")
 	manage(permitManage, inBackend, "POST", base+"/device-states")
 
-	add(auth.PermitWatch, nil, "GET", messagesPath, retainedPath, retainedMessagePath)
-	add(auth.PermitPublish, nil, "POST", messagesPath)
+	add(rbac.PermitWatch, nil, "GET", messagesPath, retainedPath, retainedMessagePath)
+	add(rbac.PermitPublish, nil, "POST", messagesPath)
 
-	add(auth.PermitMetrics, nil, "GET", "/metrics", base+"/status", base+"/ledger")
+	add(rbac.PermitMetrics, nil, "GET", "/metrics", base+"/status", base+"/ledger")
 	return routes
 }()
 

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/device/filter"
 )
@@ -45,7 +45,7 @@ func (p *params) search() DeviceQuery {
 }
 
 func (s *Server) countRoute(f Fleet) {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "device-count", Method: http.MethodGet, Path: "/api/v1/device-count", Summary: "Count the devices that GET /api/v1/devices would list",
 		Parameters: append(searchParams(), afterWriteParam()), DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (count v1.DeviceCount, err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // SecurityPath is the prefix of the routes that close and open the cluster.
@@ -23,7 +23,7 @@ type Security interface {
 	// CloseCluster also revokes the credentials that anonymous callers have created.
 	CloseCluster(context.Context, v1.CloseRequest) error
 	// OpenAPI lets nodes grant a role to requests without credentials.
-	OpenAPI(context.Context, auth.Role) error
+	OpenAPI(context.Context, rbac.Role) error
 }
 
 func (s *Server) securityRoutes(mux *http.ServeMux) {
@@ -31,14 +31,14 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 	if b == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "security", Method: http.MethodGet, Path: SecurityPath, DefaultStatus: http.StatusOK,
 		Summary: "Get whether the cluster requires credentials",
 	}, func(ctx context.Context, _ *params) (v1.Security, error) { return b.SecurityState(ctx) })
 	keep := queryParam("keep", "credentials of anonymous callers that stay valid, separated by commas: "+
 		"token/NAME, claim/NAME, authority/NAME, invitation/NODE, site/ID, device/ID, devices or all", stringSchema())
 	revoke := queryParam("revoke_devices", "revoke the device credentials that are not kept", &huma.Schema{Type: huma.TypeBoolean})
-	s.plain(mux, auth.Admin, huma.Operation{
+	s.plain(mux, rbac.Admin, huma.Operation{
 		OperationID: "close-cluster", Method: http.MethodPost, Path: SecurityPath + "/close",
 		Summary:     "Require credentials on every listener of every node",
 		Description: "Revokes the credentials that anonymous callers have created, except for the token of this request.",
@@ -58,7 +58,7 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "open-cluster", Method: http.MethodPost, Path: SecurityPath + "/open", DefaultStatus: http.StatusOK,
 		Summary: "Allow HTTP requests without credentials",
 	}, func(ctx context.Context, req *v1.SecurityRequest) (v1.Security, error) {
@@ -67,7 +67,7 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 		}
 		return b.SecurityState(ctx)
 	})
-	s.plain(mux, auth.Admin, huma.Operation{
+	s.plain(mux, rbac.Admin, huma.Operation{
 		OperationID: "lockouts", Method: http.MethodGet, Path: SecurityPath + "/lockouts",
 		Summary:    "List the clients that closing the cluster may lock out",
 		Responses:  map[string]*huma.Response{"200": jsonResponse[v1.Lockouts](s, "The clients")},
@@ -79,7 +79,7 @@ func (s *Server) securityRoutes(mux *http.ServeMux) {
 		}
 		list, err := b.Lockouts(r.Context(), req)
 		who := s.who(r)
-		return respond(w, v1.Lockouts{Lockouts: notNil(list), Caller: who.Name == "" || who.Role != auth.Admin}, err)
+		return respond(w, v1.Lockouts{Lockouts: notNil(list), Caller: who.Name == "" || who.Role != rbac.Admin}, err)
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/inputmem"
 	"github.com/sluice-iot/sluice/internal/protocol/httpingest"
 	"github.com/sluice-iot/sluice/shard/query/promql/engine"
@@ -38,7 +38,7 @@ type Server struct {
 	pages   Pages // nil: there are none
 	huma    huma.API
 	openapi []byte
-	roles   map[string]auth.Role            // that the routes need, by pattern
+	roles   map[string]rbac.Role            // that the routes need, by pattern
 	acts    map[string]*huma.Operation      // that are recorded, by pattern
 	forms   map[string]httpingest.ErrorForm // of refusals, where it is not that of a Problem
 
@@ -64,7 +64,7 @@ func New(logger *slog.Logger, reg prometheus.Registerer, cfg Config, backend Bac
 	}
 	backend.Alerts = scopedAlerts{backend.Alerts}
 	s := &Server{logger: logger, cfg: cfg.withDefaults(), backend: backend, metrics: newMetrics(reg), closing: make(chan struct{}),
-		roles: map[string]auth.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
+		roles: map[string]rbac.Role{}, acts: map[string]*huma.Operation{}, forms: map[string]httpingest.ErrorForm{}}
 	s.reads = semaphore.NewWeighted(int64(s.cfg.ReadsMax))
 	s.bucketMemory = querymem.NewPool(querymem.DefaultBytes, s.cfg.ReadsMax)
 	s.uploads = inputmem.NewBudget(s.cfg.UploadBytesMax)

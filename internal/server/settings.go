@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 )
 
@@ -47,23 +47,23 @@ func (s *Server) settingRoutes(mux *http.ServeMux) {
 		return
 	}
 	const path = "/api/v1/settings"
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "setting-kinds", Method: http.MethodGet, Path: path, Summary: "List the kinds of settings", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.SettingKindList, error) {
 		return v1.SettingKindList{Kinds: groupsOf(ctx).ownKinds(s.backend.Settings.Kinds())}, nil
 	})
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "export-settings", Method: http.MethodGet, Path: path + "/{kind}", Summary: "Export the settings of a kind, without secrets",
 		Parameters: []*huma.Param{pathParam("kind", "kind")}, Description: "Requires the read_role of the kind.",
 		Responses: map[string]*huma.Response{"200": jsonResponse[v1.SettingList](s, "The settings by name")},
 	}, s.exportSettings)
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "apply-settings", Method: http.MethodPost, Path: path, Summary: "Create, replace and delete settings together",
 		Description: "Requires the role of every kind in the request. If a setting is invalid, nothing is changed.",
 		RequestBody: &huma.RequestBody{Required: true, Content: jsonResponse[v1.ApplyRequest](s, "").Content},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[v1.ApplyResult](s, "The differences")},
 	}, s.applySettings)
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "plan-settings", Method: http.MethodPost, Path: path + "/plan", Summary: "Show the changes and effects of a request, without applying it",
 		Description: "Requires the read_role of every kind in the request, or a token for the action plan. Secrets are needed and compared only if the caller could apply it.",
 		RequestBody: &huma.RequestBody{Required: true, Content: jsonResponse[v1.ApplyRequest](s, "").Content},
@@ -205,7 +205,7 @@ func (s *Server) planSettings(w http.ResponseWriter, r *http.Request, p *params)
 }
 
 func (s *Server) mayApply(r *http.Request, kinds []string) bool {
-	need := auth.Operator
+	need := rbac.Operator
 	for _, k := range s.backend.Settings.Kinds() {
 		if slices.Contains(kinds, k.Name) && !need.May(k.Role) {
 			need = k.Role
@@ -216,7 +216,7 @@ func (s *Server) mayApply(r *http.Request, kinds []string) bool {
 
 func (s *Server) allowPlan(r *http.Request, kinds []string) error {
 	const remedy = "a token with --role viewer --allow plan can plan all kinds, and change none"
-	if scope := s.Who(r).Scope; scope != nil && slices.Contains(scope.Allow, auth.PermitPlan) {
+	if scope := s.Who(r).Scope; scope != nil && slices.Contains(scope.Allow, rbac.PermitPlan) {
 		return nil
 	}
 	err := s.allowKinds(r, false, kinds...)

@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto/manifest"
@@ -80,10 +80,10 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 	for _, route := range []struct {
 		op           shadowstate.Operation
 		name, method string
-		role         auth.Role
+		role         rbac.Role
 	}{
-		{shadowstate.Get, "get", http.MethodGet, auth.Viewer}, {shadowstate.Update, "update", http.MethodPost, auth.Operator},
-		{shadowstate.Update, "patch", http.MethodPatch, auth.Operator}, {shadowstate.Delete, "delete", http.MethodDelete, auth.Operator},
+		{shadowstate.Get, "get", http.MethodGet, rbac.Viewer}, {shadowstate.Update, "update", http.MethodPost, rbac.Operator},
+		{shadowstate.Update, "patch", http.MethodPatch, rbac.Operator}, {shadowstate.Delete, "delete", http.MethodDelete, rbac.Operator},
 	} {
 		handle := func(w http.ResponseWriter, r *http.Request, p *params) error {
 			who := "anonymous"
@@ -99,7 +99,7 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 			s.thingShadowRoute(mux, route.op, route.method, route.role)
 		}
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "shadows", Method: http.MethodGet, Path: "/api/v1/devices/{id}/shadows", Summary: "List a device's named shadows",
 		Parameters: []*huma.Param{pathParam("id", "device")}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (list v1.ShadowList, err error) {
@@ -114,11 +114,11 @@ func (s *Server) shadowRoutes(mux *http.ServeMux) {
 			Parameters: []*huma.Param{pathParam("thing", "device"), queryParam("nextToken", "token from the previous page", stringSchema()),
 				queryParam("pageSize", "1 to 100", &huma.Schema{Type: huma.TypeInteger, Default: namesPage})},
 			Responses: map[string]*huma.Response{"200": jsonResponse[namedShadows](s, "One page of results")},
-		}, thingRoute{auth.Viewer, func(p *params) string { return shadowstate.ID{Thing: p.path("thing")}.Topic() + "/get" }, s.listThingShadows})
+		}, thingRoute{rbac.Viewer, func(p *params) string { return shadowstate.ID{Thing: p.path("thing")}.Topic() + "/get" }, s.listThingShadows})
 	}
 }
 
-func (s *Server) thingShadowRoute(mux *http.ServeMux, op shadowstate.Operation, method string, role auth.Role) {
+func (s *Server) thingShadowRoute(mux *http.ServeMux, op shadowstate.Operation, method string, role rbac.Role) {
 	id := func(p *params) shadowstate.ID {
 		return shadowstate.ID{Thing: p.path("thing"), Name: p.query.Get("name")}
 	}
@@ -156,7 +156,7 @@ func (s *Server) serveShadow(w http.ResponseWriter, r *http.Request, p *params, 
 		return shadowProblem(err, c.Version != nil)
 	}
 	readsGateway := c.Operation == shadowstate.Get && c.ID.Name == manifest.ShadowName
-	if readsGateway && !infoOf(ctx).fromDevice && gatewaySecret.Match(answer.Document) && !s.hasRole(r, auth.Operator) {
+	if readsGateway && !infoOf(ctx).fromDevice && gatewaySecret.Match(answer.Document) && !s.hasRole(r, rbac.Operator) {
 		return newProblem(http.StatusForbidden, "the configuration of gateway %s contains passwords: reading it requires the role operator", c.ID.Thing)
 	}
 	if c.Operation != shadowstate.Get {

@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Sites manages edge sites. Errors wrap ErrInvalid, ErrNotFound or ErrConflict where one applies.
@@ -32,24 +32,24 @@ func (s *Server) siteRoutes() {
 	}
 	const all, one = "/api/v1/sites", "/api/v1/sites/{id}"
 	id := []*huma.Param{pathParam("id", "site ID")}
-	register(s, auth.Viewer, huma.Operation{OperationID: "sites", Method: http.MethodGet, Path: all, Summary: "List edge sites", DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "sites", Method: http.MethodGet, Path: all, Summary: "List edge sites", DefaultStatus: http.StatusOK},
 		func(ctx context.Context, _ *params) (v1.SiteList, error) {
 			list, err := b.List(ctx)
 			return v1.SiteList{Sites: notNil(list)}, err
 		})
-	register(s, auth.Viewer, huma.Operation{OperationID: "site", Method: http.MethodGet, Path: one, Summary: "Get an edge site", Parameters: id, DefaultStatus: http.StatusOK},
+	register(s, rbac.Viewer, huma.Operation{OperationID: "site", Method: http.MethodGet, Path: one, Summary: "Get an edge site", Parameters: id, DefaultStatus: http.StatusOK},
 		func(ctx context.Context, p *params) (v1.Site, error) { return b.Site(ctx, p.path("id")) })
-	receive(s, auth.Operator, huma.Operation{OperationID: "create-site", Method: http.MethodPost, Path: all, Summary: "Create an edge site and its enrollment code", DefaultStatus: http.StatusCreated},
+	receive(s, rbac.Operator, huma.Operation{OperationID: "create-site", Method: http.MethodPost, Path: all, Summary: "Create an edge site and its enrollment code", DefaultStatus: http.StatusCreated},
 		func(ctx context.Context, req *v1.SiteRequest) (v1.SiteEnrollment, error) { return b.Create(ctx, req) })
-	receiveAt(s, auth.Operator, huma.Operation{OperationID: "create-site-code", Method: http.MethodPost, Path: one + "/code", Summary: "Replace the enrollment code of an edge site", Parameters: id},
+	receiveAt(s, rbac.Operator, huma.Operation{OperationID: "create-site-code", Method: http.MethodPost, Path: one + "/code", Summary: "Replace the enrollment code of an edge site", Parameters: id},
 		func(ctx context.Context, p *params, req *v1.SiteCodeRequest) (v1.SiteEnrollment, error) {
 			return b.NewCode(ctx, p.path("id"), req)
 		})
-	receiveAt(s, auth.Operator, huma.Operation{OperationID: "update-site", Method: http.MethodPatch, Path: one, Summary: "Change the settings of an edge site", Parameters: id},
+	receiveAt(s, rbac.Operator, huma.Operation{OperationID: "update-site", Method: http.MethodPatch, Path: one, Summary: "Change the settings of an edge site", Parameters: id},
 		func(ctx context.Context, p *params, change *v1.SiteSettings) (v1.Site, error) {
 			return b.Update(ctx, p.path("id"), change)
 		})
-	s.act(auth.Operator, huma.Operation{OperationID: "delete-site", Method: http.MethodDelete, Path: one, Summary: "Delete an edge site, keeping its devices and their readings", Parameters: id},
+	s.act(rbac.Operator, huma.Operation{OperationID: "delete-site", Method: http.MethodDelete, Path: one, Summary: "Delete an edge site, keeping its devices and their readings", Parameters: id},
 		func(ctx context.Context, p *params) error { return b.Delete(ctx, p.path("id")) })
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
 	"github.com/sluice-iot/sluice/shard/query/interpret"
@@ -26,7 +26,7 @@ import (
 const statesQueriesMax = 5
 
 func (s *Server) statesRoute() {
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "state-timeline", Method: http.MethodGet, Path: "/api/v1/devices/{id}/states", Summary: "Get the state timeline of a sensor",
 		Description: "Consecutive equal readings form one interval. The first interval is the state in force at from. " +
 			"The state of a declared sensor also ends with a bad or invalid reading, and after three silent intervals.",

@@ -8,14 +8,14 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // streamRetryMs tells browsers how long to wait before they connect again.
 const streamRetryMs = "2000"
 
 func (s *Server) streamRoutes(mux *http.ServeMux) {
-	s.plain(mux, auth.Viewer, huma.Operation{
+	s.plain(mux, rbac.Viewer, huma.Operation{
 		OperationID: "anomaly-stream", Method: http.MethodGet, Path: "/api/v1/anomalies/stream",
 		Summary:     "Stream anomaly updates as server-sent events",
 		Description: "The opened, changed and closed events contain an anomaly. A gap event means that events may be missing and the list should be reloaded. Use Last-Event-ID to resume.",

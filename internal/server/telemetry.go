@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry/senml"
 )
 
@@ -35,7 +35,7 @@ func (s *Server) telemetryRoutes(mux *http.ServeMux) {
 	})
 	s.publishesRoute()
 	s.replayAllRoute()
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "replay", Method: http.MethodPost, Path: "/api/v1/quarantine/{id}/replay", Summary: "Replay a quarantined message",
 		Parameters:  []*huma.Param{pathParam("id", "quarantined message id")},
 		RequestBody: body("corrected message; leave empty to replay the original"),

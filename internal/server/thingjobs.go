@@ -8,7 +8,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 )
@@ -19,7 +19,7 @@ func (s *Server) thingJobRoutes(mux *http.ServeMux) {
 		return
 	}
 	object := map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: huma.TypeObject}}}
-	add := func(op jobstate.Op, role auth.Role, call string, about huma.Operation) {
+	add := func(op jobstate.Op, role rbac.Role, call string, about huma.Operation) {
 		about.Parameters = append([]*huma.Param{pathParam("thing", "device")}, about.Parameters...)
 		about.Responses = map[string]*huma.Response{"200": {Description: "Same as over MQTT, except that jobDocument is a JSON-encoded string", Content: object}}
 		if about.Method != http.MethodGet {
@@ -39,15 +39,15 @@ func (s *Server) thingJobRoutes(mux *http.ServeMux) {
 		})
 	}
 	job := pathParam("job", "job id")
-	add(jobstate.Pending, auth.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "List a device's pending job executions"})
-	add(jobstate.StartNext, auth.Operator, "start-next", huma.Operation{
+	add(jobstate.Pending, rbac.Viewer, "get", huma.Operation{OperationID: "thing-jobs", Method: http.MethodGet, Path: "/things/{thing}/jobs", Summary: "List a device's pending job executions"})
+	add(jobstate.StartNext, rbac.Operator, "start-next", huma.Operation{
 		OperationID: "start-thing-job", Method: http.MethodPut, Path: "/things/{thing}/jobs/{job}", Summary: "Start a device's next job execution", Parameters: []*huma.Param{pathParam("job", "$next")},
 	})
-	add(jobstate.Describe, auth.Viewer, "get", huma.Operation{
+	add(jobstate.Describe, rbac.Viewer, "get", huma.Operation{
 		OperationID: "thing-job", Method: http.MethodGet, Path: "/things/{thing}/jobs/{job}", Summary: "Get a job execution; $next selects the next one",
 		Parameters: []*huma.Param{job, queryParam("executionNumber", "attempt number", &huma.Schema{Type: huma.TypeInteger}), queryParam("includeJobDocument", "default: true", &huma.Schema{Type: huma.TypeBoolean})},
 	})
-	add(jobstate.Update, auth.Operator, "update", huma.Operation{
+	add(jobstate.Update, rbac.Operator, "update", huma.Operation{
 		OperationID: "update-thing-job", Method: http.MethodPost, Path: "/things/{thing}/jobs/{job}", Summary: "Update the status of a job execution", Parameters: []*huma.Param{job},
 	})
 }

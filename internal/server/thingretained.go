@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // retainedPageMax is the largest page of ListRetainedMessages, as with AWS IoT Core.
@@ -43,7 +43,7 @@ func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
 	if s.backend.Retained == nil {
 		return
 	}
-	add := func(role auth.Role, op huma.Operation, handle func(context.Context, *params) (any, error)) {
+	add := func(role rbac.Role, op huma.Operation, handle func(context.Context, *params) (any, error)) {
 		s.plain(mux, role, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 			out, err := handle(r.Context(), p)
 			if err != nil {
@@ -55,13 +55,13 @@ func (s *Server) thingRetainedRoutes(mux *http.ServeMux) {
 			return nil
 		})
 	}
-	add(auth.Viewer, huma.Operation{
+	add(rbac.Viewer, huma.Operation{
 		OperationID: "list-retained-messages", Method: http.MethodGet, Path: "/retainedMessage", Summary: "List retained messages (AWS IoT Core ListRetainedMessages)",
 		Parameters: []*huma.Param{queryParam("nextToken", "token from the previous page", stringSchema()),
 			queryParam("maxResults", "1 to 200", &huma.Schema{Type: huma.TypeInteger, Default: retainedPageMax})},
 		Responses: map[string]*huma.Response{"200": jsonResponse[retainedTopics](s, "One page of results")},
 	}, s.listRetainedTopics)
-	add(auth.Admin, huma.Operation{
+	add(rbac.Admin, huma.Operation{
 		OperationID: "get-retained-message", Method: http.MethodGet, Path: retainedMessagePath, Summary: "Get a retained message (AWS IoT Core GetRetainedMessage)",
 		Parameters: []*huma.Param{pathParam("topic", "the topic, with %2F for each slash")},
 		Responses:  map[string]*huma.Response{"200": jsonResponse[retainedPayload](s, "The message")},

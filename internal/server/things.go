@@ -10,13 +10,13 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // thingRoute is a route of AWS IoT Core's data plane. A device may use it if it could ask the same over MQTT, people and
 // programs if they have a role.
 type thingRoute struct {
-	role auth.Role
+	role rbac.Role
 	// topic is where the same is asked over MQTT; the answer comes there with /accepted behind it.
 	topic func(*params) string
 	// handle is told who asks: "device NAME", "user NAME" or "anonymous". Its errors are answered in the form of AWS.
@@ -26,7 +26,7 @@ type thingRoute struct {
 // forThings adds such a route. What an operator changes by it is in the audit log.
 func (s *Server) forThings(mux *http.ServeMux, op huma.Operation, route thingRoute) {
 	op.Description += " Compatible with AWS IoT Core. Available to devices, with their MQTT credentials and permissions, and to the role " + string(route.role) + "."
-	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+	s.plain(mux, rbac.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		ctx, cancel := context.WithTimeout(r.Context(), topicWait)
 		defer cancel()
 		r = r.WithContext(ctx)
@@ -37,7 +37,7 @@ func (s *Server) forThings(mux *http.ServeMux, op huma.Operation, route thingRou
 		}
 		infoOf(ctx).fromDevice = !person
 		var act *huma.Operation
-		if person && route.role == auth.Operator {
+		if person && route.role == rbac.Operator {
 			act = &op
 		}
 		s.record(w, r, op.Method+" "+op.Path, act, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,7 @@ func (s *Server) forThings(mux *http.ServeMux, op huma.Operation, route thingRou
 }
 
 // thingCaller says who sends a request, and whether that is somebody with a role rather than a device.
-func (s *Server) thingCaller(r *http.Request, role auth.Role, topic string) (who string, person bool, err error) {
+func (s *Server) thingCaller(r *http.Request, role rbac.Role, topic string) (who string, person bool, err error) {
 	if p := s.who(r); p.Name != "" && p.Role.May(role) {
 		return "user " + p.Name, true, nil
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Tokens are those of people and programs.
@@ -29,18 +29,18 @@ func (s *Server) tokenRoutes() {
 	}
 	s.userRoutes()
 	const path = "/api/v1/tokens"
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "tokens", Method: http.MethodGet, Path: path, Summary: "List API tokens, without their secrets", DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, _ *params) (v1.TokenList, error) {
 		list, err := s.backend.Tokens.Tokens(ctx)
 		return v1.TokenList{Tokens: notNil(list)}, err
 	})
-	receive(s, auth.Admin, huma.Operation{
+	receive(s, rbac.Admin, huma.Operation{
 		OperationID: "create-token", Method: http.MethodPost, Path: path, Summary: "Create an API token; its secret is shown only once", DefaultStatus: http.StatusCreated,
 	}, func(ctx context.Context, req *v1.TokenRequest) (v1.NewToken, error) {
 		return s.backend.Tokens.CreateToken(ctx, *req)
 	})
-	s.act(auth.Admin, huma.Operation{
+	s.act(rbac.Admin, huma.Operation{
 		OperationID: "revoke-token", Method: http.MethodDelete, Path: path + "/{name}", Summary: "Revoke a token on all nodes",
 		Parameters: []*huma.Param{pathParam("name", "token name")},
 	}, func(ctx context.Context, p *params) error { return s.backend.Tokens.RevokeToken(ctx, p.path("name")) })

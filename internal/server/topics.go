@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -78,10 +79,10 @@ func (s *Server) topicRoutes(mux *http.ServeMux) {
 		RequestBody: &huma.RequestBody{Description: "Raw payload", Content: map[string]*huma.MediaType{"application/octet-stream": {}}},
 		Responses:   map[string]*huma.Response{"200": jsonResponse[topicAnswer](s, "The message is durable")},
 	}
-	s.plain(mux, auth.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
+	s.plain(mux, rbac.Anybody, op, func(w http.ResponseWriter, r *http.Request, p *params) error {
 		who := s.who(r)
 		var act *huma.Operation
-		if who.Name != "" && who.Role.May(auth.Operator) && telemetry.ParseTopic(p.path("topic")).Custom() {
+		if who.Name != "" && who.Role.May(rbac.Operator) && telemetry.ParseTopic(p.path("topic")).Custom() {
 			act = &op
 		}
 		s.record(w, r, op.Method+" "+op.Path, act, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -101,17 +102,17 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 	if err != nil {
 		return err
 	}
-	operator := s.checkRole(r, auth.Operator)
-	m.MaySend = func() bool { return who.Role.May(auth.Telemetry) || operator.open() }
-	if who.Name != "" && who.Role.May(auth.Telemetry) {
+	operator := s.checkRole(r, rbac.Operator)
+	m.MaySend = func() bool { return who.Role.May(rbac.Telemetry) || operator.open() }
+	if who.Name != "" && who.Role.May(rbac.Telemetry) {
 		m.User = who.Name
 	}
 	lacksGrant := false
 	m.MayPublish = func() bool {
 		if m.User == "" && who.Scope == nil {
-			return operator.open() && s.granted(r, auth.PermitPublish)
+			return operator.open() && s.granted(r, rbac.PermitPublish)
 		}
-		lacksGrant = who.Role == auth.Operator && !who.Scope.Grants(auth.PermitPublish)
+		lacksGrant = who.Role == rbac.Operator && !who.Scope.Grants(rbac.PermitPublish)
 		return mayPublishOn(who, m.Topic)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), topicWait)
@@ -122,7 +123,7 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 		return newProblem(http.StatusServiceUnavailable, "%v", err)
 	}
 	if lacksGrant && err != nil {
-		refusal := grantRefusal(auth.PermitPublish)
+		refusal := grantRefusal(rbac.PermitPublish)
 		s.noteRefusal(r, infoOf(r.Context()).route, refusal)
 		return refusalProblem(refusal)
 	}
@@ -137,11 +138,11 @@ func (s *Server) postTopic(r *http.Request, p *params, who auth.Principal) error
 func mayPublishOn(who auth.Principal, topic string) bool {
 	switch {
 	case who.Scope == nil:
-		return who.Role.May(auth.Admin)
-	case !who.Scope.Grants(auth.PermitPublish):
+		return who.Role.May(rbac.Admin)
+	case !who.Scope.Grants(rbac.PermitPublish):
 		return false
 	case shadowTopic.MatchString(topic):
-		return who.Scope.Permits(auth.PermitShadows)
+		return who.Scope.Permits(rbac.PermitShadows)
 	}
 	return !strings.HasPrefix(topic, "$")
 }

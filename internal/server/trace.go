@@ -8,7 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -34,7 +34,7 @@ func (s *Server) traceRoutes() {
 		return
 	}
 	low, high := 1.0, float64(v1.TraceLimitMax)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "trace", Method: http.MethodGet, Path: "/api/v1/devices/{id}/trace", DefaultStatus: http.StatusOK,
 		Summary:     "Trace a device's recent messages and rejections",
 		Description: "Traces are kept in memory, limited by trace.memory_mib. from and to filter by time of receipt.",

@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Upgrades finishes rolling upgrades.
@@ -21,7 +21,7 @@ func (s *Server) upgradeRoutes() {
 	if s.backend.Upgrades == nil {
 		return
 	}
-	register(s, auth.Admin, huma.Operation{
+	register(s, rbac.Admin, huma.Operation{
 		OperationID: "finish-upgrade", Method: http.MethodPost, Path: "/api/v1/cluster/upgrade", DefaultStatus: http.StatusOK,
 		Summary: "Finish an upgrade by raising the feature level; nodes can no longer be downgraded afterwards",
 	}, func(ctx context.Context, _ *params) (v1.Upgraded, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // Cleanup shows what fills the nodes, and ends abandoned sessions.
@@ -22,11 +22,11 @@ func (s *Server) cleanupRoutes() {
 	if s.backend.Cleanup == nil {
 		return
 	}
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "usage", Method: http.MethodGet, Path: "/api/v1/usage", DefaultStatus: http.StatusOK,
 		Summary: "Get the memory and disk usage of each node, by kind and largest owner",
 	}, func(ctx context.Context, _ *params) (v1.Usage, error) { return s.backend.Cleanup.Usage(ctx) })
-	receive(s, auth.Operator, huma.Operation{
+	receive(s, rbac.Operator, huma.Operation{
 		OperationID: "prune-sessions", Method: http.MethodPost, Path: "/api/v1/sessions/prune", DefaultStatus: http.StatusOK,
 		Summary: "Count or end the persistent sessions of offline clients that match a filter",
 	}, func(ctx context.Context, req *v1.PruneSessions) (v1.PrunedSessions, error) {

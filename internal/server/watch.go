@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -51,13 +51,13 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 	schema := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{
 		"duration": {Type: huma.TypeString, Description: "duration, starting now", Examples: []any{"2h"}}, "until": {Type: huma.TypeString, Format: "date-time"},
 	}}
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "maintain", Method: http.MethodPut, Path: "/api/v1/devices/{id}/maintenance", Summary: "Start a maintenance window that suppresses a device's anomalies",
 		Description: "Readings are still stored and scored, and the detectors keep learning, but no anomalies open until the window ends. At most 366 days.",
 		Parameters:  []*huma.Param{pathParam("id", "device")}, Responses: done,
 		RequestBody: &huma.RequestBody{Required: true, Description: maintenanceRequired, Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
 	}, s.maintain)
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "end-maintenance", Method: http.MethodDelete, Path: "/api/v1/devices/{id}/maintenance", Summary: "End a maintenance window early",
 		Parameters: []*huma.Param{pathParam("id", "device")}, Responses: done,
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {
@@ -68,13 +68,13 @@ func (s *Server) watchRoutes(mux *http.ServeMux) {
 		return s.watched(w, r, func(ctx context.Context) error { return s.backend.Watch.Maintain(ctx, id, 0) })
 	})
 	target := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"alarms_per_device_month": {Type: huma.TypeNumber, Examples: []any{1}}}}
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "target", Method: http.MethodPut, Path: "/api/v1/anomalies/target", Summary: "Set the target number of false alarms per device in 30 days",
 		Description: "Cluster-wide detector sensitivity, 0.001 to 10000; default: 1. Returns once the change is committed. Shards apply it within a second, or as soon as they have a leader.",
 		Responses:   done,
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: target}}},
 	}, s.setTarget)
-	register(s, auth.Viewer, huma.Operation{
+	register(s, rbac.Viewer, huma.Operation{
 		OperationID: "settings", Method: http.MethodGet, Path: "/api/v1/anomalies/settings", Summary: "Get the false alarm target and physical sensor ranges",
 		DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *params) (v1.WatchSettings, error) {
@@ -92,13 +92,13 @@ func (s *Server) rangeRoutes(mux *http.ServeMux, done map[string]*huma.Response)
 	number := &huma.Schema{Type: huma.TypeNumber}
 	schema := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"min": number, "max": number}, Required: []string{"min", "max"}}
 	const path = "/api/v1/anomalies/ranges/{sensor}"
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "set-range", Method: http.MethodPut, Path: path, Summary: "Set a sensor's physical range for all devices",
 		Description: "A value outside the range raises an anomaly with the cause \"out of physical range\", even during warm-up. Returns once the change is committed. Shards apply it within a second, or as soon as they have a leader.",
 		Parameters:  []*huma.Param{pathParam("sensor", "name")}, Responses: done,
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
 	}, s.setRange)
-	s.plain(mux, auth.Operator, huma.Operation{
+	s.plain(mux, rbac.Operator, huma.Operation{
 		OperationID: "clear-range", Method: http.MethodDelete, Path: path, Summary: "Remove a sensor's physical range",
 		Parameters: []*huma.Param{pathParam("sensor", "name")}, Responses: done,
 	}, func(w http.ResponseWriter, r *http.Request, p *params) error {

@@ -4,15 +4,16 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/internal/protocol/fence"
 )
 
 var (
 	// ErrNotFound answers a question about something that the shard does not know.
-	ErrNotFound = errors.New("not found")
+	ErrNotFound = apitype.ErrNotFound
 	// ErrInvalid answers a request that is the caller's mistake.
-	ErrInvalid = errors.New("invalid request")
+	ErrInvalid = apitype.ErrInvalid
 	// ErrForgotten answers a request that may have been applied once, too long ago to tell.
 	ErrForgotten = errors.New("cannot determine whether the request was already applied")
 )

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/attributes"
@@ -41,9 +42,9 @@ func (r *rig) stage(to lifecycle.Stage, ids ...string) []lifecycle.Result {
 }
 
 // selected are the devices of a set, on which Walk and Selects have to agree.
-func (r *rig) selected(set targets.Set) (ids []string) {
+func (r *rig) selected(set targetspec.Set) (ids []string) {
 	r.tb.Helper()
-	m, err := set.Compile(r.now)
+	m, err := targets.Compile(set, r.now)
 	if err != nil {
 		r.tb.Fatal(err)
 	}
@@ -82,16 +83,16 @@ func TestTargetsAreTheUnionWithoutRetiredAndDeletedDevices(t *testing.T) {
 	r.remove(epoch2026, false, "gone")
 	for range 2 {
 		for _, c := range []struct {
-			set  targets.Set
+			set  targetspec.Set
 			want string
 		}{
-			{targets.Set{Groups: []string{"lamps"}}, "both lamp"},
-			{targets.Set{Groups: []string{"north", "lamps"}, IDs: []string{"lamp"}}, "both lamp paused"},
-			{targets.Set{IDs: []string{"old", "gone", "unheard", "paused"}}, "paused unheard"},
-			{targets.Set{Where: `id like "*"`}, "both lamp paused registered teller"},
-			{targets.Set{Where: `state = "made"`}, "both registered"},
-			{targets.Set{Where: `state = "active"`, IDs: []string{"both"}}, "both lamp teller"},
-			{targets.Set{Where: `state = "retired"`}, ""},
+			{targetspec.Set{Groups: []string{"lamps"}}, "both lamp"},
+			{targetspec.Set{Groups: []string{"north", "lamps"}, IDs: []string{"lamp"}}, "both lamp paused"},
+			{targetspec.Set{IDs: []string{"old", "gone", "unheard", "paused"}}, "paused unheard"},
+			{targetspec.Set{Where: `id like "*"`}, "both lamp paused registered teller"},
+			{targetspec.Set{Where: `state = "made"`}, "both registered"},
+			{targetspec.Set{Where: `state = "active"`, IDs: []string{"both"}}, "both lamp teller"},
+			{targetspec.Set{Where: `state = "retired"`}, ""},
 		} {
 			if got := strings.Join(r.selected(c.set), " "); got != c.want {
 				t.Errorf("%v selects %q, want %q", c.set, got, c.want)
@@ -108,12 +109,12 @@ func TestWalkMissesNobodyWhileDevicesSendTheirFirstMessages(t *testing.T) {
 	r := newFleetRig(t)
 	const n = 700
 	name := func(i int) string { return fmt.Sprint("d", i) }
-	set, seen := targets.Set{Where: `id like "d*"`}, map[string]bool{}
+	set, seen := targetspec.Set{Where: `id like "d*"`}, map[string]bool{}
 	for i := range n {
 		r.account(credentials.Add, name(i))
 		set.IDs = append(set.IDs, fmt.Sprint("named", i))
 	}
-	m, _ := set.Compile(0)
+	m, _ := targets.Compile(set, 0)
 	for c, step := targets.Cursor(0), 0; c != targets.Done; step++ {
 		visits := 0
 		c = r.fleet.Walk(m, c, func(id string) { seen[id] = true; visits++ })
@@ -174,7 +175,7 @@ func TestDeviceOutOfServiceRaisesNothingAndCannotConnect(t *testing.T) {
 		t.Errorf("a disabled device is %s, and connections end of %v", state, r.Leaving())
 	}
 	r.stage(lifecycle.Active, ids...)
-	if !connects("paused") || !connects("retired") || len(r.selected(targets.Set{Where: `state = "active"`})) != len(ids) || len(r.Leaving()) > 0 || !r.lifecycle.Empty() {
+	if !connects("paused") || !connects("retired") || len(r.selected(targetspec.Set{Where: `state = "active"`})) != len(ids) || len(r.Leaving()) > 0 || !r.lifecycle.Empty() {
 		t.Error("not all are back in service")
 	}
 	r.stage(lifecycle.Retired, "kept", "paused")

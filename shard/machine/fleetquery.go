@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -24,12 +25,12 @@ const (
 )
 
 // TargetsQuery asks for the ids in a set: the response is one text after the other. now is in microseconds.
-func TargetsQuery(set targets.Set, now int64) []byte {
+func TargetsQuery(set targetspec.Set, now int64) []byte {
 	return set.Append(wire.AppendInt([]byte{askTargets}, now))
 }
 
 // VitalsQuery asks for their targets.Vitals, one after the other.
-func VitalsQuery(set targets.Set, now int64) []byte {
+func VitalsQuery(set targetspec.Set, now int64) []byte {
 	return set.Append(wire.AppendInt([]byte{askVitals}, now))
 }
 
@@ -60,7 +61,7 @@ func (s *state) queryFleet(lock sync.Locker, request []byte) (out []byte, err er
 	}
 	r := wire.NewReader(request[1:])
 	now := r.Int()
-	m, err := targets.Read(r).Compile(now)
+	m, err := targets.Compile(targetspec.Read(r), now)
 	if err = errors.Join(r.Err(), err); err != nil {
 		return nil, fmt.Errorf("%w: targets: %w", device.ErrInvalid, err)
 	}

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/lifecycle"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -84,7 +84,7 @@ func TestTrendsOfSensorsAndAttributesSurviveSnapshots(t *testing.T) {
 	for where, want := range map[string]string{
 		"battery_days < 30": "a", "signal_trend < -1": "a", "signal_trend = 0": "b", "signal < 0": "a b", "battery >= 0": "a", "rate > 0.99 and rate < 1.01": "a b plain",
 	} {
-		if got := strings.Join(r.selected(targets.Set{Where: where}), " "); got != want {
+		if got := strings.Join(r.selected(targetspec.Set{Where: where}), " "); got != want {
 			t.Errorf("%s selects %q, want %q", where, got, want)
 		}
 	}
@@ -158,7 +158,7 @@ func TestRuleIsOneAnomalyWhileALevelHovers(t *testing.T) {
 	if len(all) != 1 || all[0].Cause != "health: low" || all[0].Sensor != "batt" || all[0].Value != 19.5 || all[0].Closed != 0 {
 		t.Fatalf("anomalies are %+v", all)
 	}
-	if got := r.selected(targets.Set{Where: "anomaly and severity = 70"}); !slices.Equal(got, []string{"a"}) || r.fleet.Vitals("a").Anomalous {
+	if got := r.selected(targetspec.Set{Where: "anomaly and severity = 70"}); !slices.Equal(got, []string{"a"}) || r.fleet.Vitals("a").Anomalous {
 		t.Errorf("with an anomaly are %v; to a rollout it has to be none", got)
 	}
 	for range 6 {
@@ -218,7 +218,7 @@ func TestDeviceCannotKeepItselfOutOfAGroup(t *testing.T) {
 		t.Error("a change has to depend on the groups, and on nothing else")
 	}
 	r.Machine = restoreMachine(t, r.snapshotBytes())
-	if got := r.selected(targets.Set{Where: `group = "denied" and group = "second" and attributes.a000 = "x" and attributes.z255 = "x"`}); len(got) != 1 {
+	if got := r.selected(targetspec.Set{Where: `group = "denied" and group = "second" and attributes.a000 = "x" and attributes.z255 = "x"`}); len(got) != 1 {
 		t.Errorf("attributes are %v", r.device("d").Attributes)
 	}
 	regroup("denied,second", "denied", false)
@@ -262,7 +262,7 @@ func BenchmarkFleet(b *testing.B) {
 			}
 		}
 	}
-	lamps, rules := targets.Set{Groups: []string{"lamps"}}, &health.Rules{{Name: "r", Where: "battery < 20 or rate > 9000"}}
+	lamps, rules := targetspec.Set{Groups: []string{"lamps"}}, &health.Rules{{Name: "r", Where: "battery < 20 or rate > 9000"}}
 	for name, do := range map[string]func(){
 		"targets": query(TargetsQuery(lamps, 0)), "vitals": query(VitalsQuery(lamps, 0)), "groups": query(CensusQuery()),
 		"rule": func() { r.LookAtHealth(&health.Watch{}, rules, time.Time{}, epoch2026+hour) },

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device/targets"
@@ -19,14 +20,14 @@ import (
 )
 
 // Targets lists the devices of a set in ascending order.
-func (r *Router) Targets(ctx context.Context, set targets.Set) ([]string, error) {
+func (r *Router) Targets(ctx context.Context, set targetspec.Set) ([]string, error) {
 	ids, err := overTargets(ctx, r, set, machine.TargetsQuery, (*wire.Reader).String)
 	slices.Sort(ids)
 	return slices.Compact(ids), err
 }
 
 // Vitals tells how the devices of a set are, in ascending order of their ids.
-func (r *Router) Vitals(ctx context.Context, set targets.Set) ([]targets.Vitals, error) {
+func (r *Router) Vitals(ctx context.Context, set targetspec.Set) ([]targets.Vitals, error) {
 	all, err := overTargets(ctx, r, set, machine.VitalsQuery, targets.ReadVitals)
 	slices.SortFunc(all, func(a, b targets.Vitals) int { return strings.Compare(a.ID, b.ID) })
 	return slices.CompactFunc(all, func(a, b targets.Vitals) bool { return a.ID == b.ID }), err
@@ -37,8 +38,8 @@ const (
 	targetWait   = 5 * time.Second // for one of them, before its leader is looked for again
 )
 
-func overTargets[T any](ctx context.Context, r *Router, set targets.Set, query func(targets.Set, int64) []byte, read func(*wire.Reader) T) ([]T, error) {
-	if err := set.Check(); err != nil {
+func overTargets[T any](ctx context.Context, r *Router, set targetspec.Set, query func(targetspec.Set, int64) []byte, read func(*wire.Reader) T) ([]T, error) {
+	if err := targets.Check(&set); err != nil {
 		return nil, err
 	}
 	shards := r.dir.Shards()

@@ -8,6 +8,8 @@ import (
 
 // Errors with their own HTTP status.
 var (
+	ErrInvalid     = errors.New("invalid request")                    // 400
+	ErrNotFound    = errors.New("not found")                          // 404
 	ErrConflict    = errors.New("conflicts with the cluster's state") // 409
 	ErrUnavailable = errors.New("unavailable")                        // 503
 )
@@ -34,3 +36,9 @@ func (e *UnavailableError) Unwrap() error { return e.Err }
 
 // Is makes errors.Is(err, ErrUnavailable) true.
 func (e *UnavailableError) Is(target error) bool { return target == ErrUnavailable }
+
+// ReadyButError is what Cluster.Ready returns of a node that takes publishes although something
+// is wrong. To call it not ready would stop a rolling change that mends it.
+type ReadyButError struct{ Cause string }
+
+func (e *ReadyButError) Error() string { return e.Cause }

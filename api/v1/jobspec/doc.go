@@ -1,3 +1,3 @@
-// Package jobspec declares and validates the specification and the status of a job.
+// Package jobspec declares the specification and the status of a job.
 // It has no state. The job service (package jobs) and API clients share it.
 package jobspec

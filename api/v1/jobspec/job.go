@@ -2,12 +2,10 @@ package jobspec
 
 import (
 	"time"
-
-	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 )
 
 // Progress are the devices of a job by the status of their executions.
-type Progress struct{ jobstate.Counts }
+type Progress struct{ Counts }
 
 // Job is a job, and how far it is.
 type Job struct {
@@ -23,3 +21,40 @@ type Job struct {
 	Progress      Progress  `json:"progress"`
 	Holds         []string  `json:"holds,omitempty" doc:"human-readable reasons for waiting; lists include only reasons that block the rollout"`
 }
+
+// Counts are the devices of a job by the status of their latest attempt.
+type Counts struct {
+	Waiting    int `json:"waiting" doc:"executions waiting for their turn in the rollout"`
+	Held       int `json:"held" doc:"queued executions hidden from devices while the job is paused or its window is closed"`
+	Queued     int `json:"queued"`
+	InProgress int `json:"in_progress"`
+	Confirming int `json:"confirming" doc:"executions whose device reported SUCCEEDED but not yet the confirming attribute"`
+	Succeeded  int `json:"succeeded"`
+	Failed     int `json:"failed"`
+	Rejected   int `json:"rejected"`
+	TimedOut   int `json:"timed_out"`
+	Canceled   int `json:"canceled"`
+	Removed    int `json:"removed"`
+}
+
+// Fields returns the counts in the order of their declaration.
+func (c *Counts) Fields() [11]*int {
+	return [...]*int{&c.Waiting, &c.Held, &c.Queued, &c.InProgress, &c.Confirming, &c.Succeeded, &c.Failed, &c.Rejected, &c.TimedOut, &c.Canceled, &c.Removed}
+}
+
+// Add adds those of another shard.
+func (c *Counts) Add(other *Counts) {
+	sums := c.Fields()
+	for i, n := range other.Fields() {
+		*sums[i] += *n
+	}
+}
+
+// Open are those that have not ended.
+func (c Counts) Open() int { return c.Waiting + c.Held + c.Queued + c.InProgress + c.Confirming }
+
+// Executed are those that their device has brought to an end, or has let time out.
+func (c Counts) Executed() int { return c.Succeeded + c.Failed + c.Rejected + c.TimedOut }
+
+// Total are all.
+func (c Counts) Total() int { return c.Open() + c.Executed() + c.Canceled + c.Removed }

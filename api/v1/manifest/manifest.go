@@ -14,7 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 )
 
 // Limits of artefacts.
@@ -68,7 +68,7 @@ var (
 	labelForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9 ._:@=~+(),-]{0,59}$`)
 )
 
-// Check says what is wrong with a manifest. The error wraps device.ErrInvalid.
+// Check says what is wrong with a manifest. The error wraps apitype.ErrInvalid.
 func (m Manifest) Check() error {
 	const label = "1 to 60 letters, digits, spaces and . _ : @ = ~ + ( ) , - starting with a letter or digit"
 	sum, err := hex.DecodeString(m.SHA256)
@@ -100,7 +100,7 @@ func Errorf(kind error, format string, args ...any) error {
 	return &kindError{fmt.Sprintf(format, args...), kind}
 }
 
-func invalid(format string, args ...any) error { return Errorf(device.ErrInvalid, format, args...) }
+func invalid(format string, args ...any) error { return Errorf(apitype.ErrInvalid, format, args...) }
 
 // usualDocument tells a device what it needs to get an artefact either way, and to check it.
 const usualDocument = `{"operation":"firmware","model":"${model}","version":"${version}","file":"${file}","size":${size},` +

@@ -4,9 +4,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/cohort"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
-	"github.com/sluice-iot/sluice/shard/device/targets"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 )
 
 // The records among the settings of the cluster.
@@ -45,9 +43,9 @@ type Record struct {
 	Created    time.Time      `json:"created"`
 	Ended      time.Time      `json:"ended,omitzero" required:"false"`
 
-	Census   cohort.Census   `json:"census" doc:"current device counts, or the final counts of a finished rollout"`
-	Suspects []watch.Suspect `json:"suspects,omitempty" doc:"up to ten devices that indicate a problem with the firmware"`
-	Back     []Way           `json:"back,omitempty"`
+	Census   Census    `json:"census" doc:"current device counts, or the final counts of a finished rollout"`
+	Suspects []Suspect `json:"suspects,omitempty" doc:"up to ten devices that indicate a problem with the firmware"`
+	Back     []Way     `json:"back,omitempty"`
 	// Settled says that nothing is left to do for it.
 	Settled bool `json:"settled,omitempty"`
 }
@@ -68,8 +66,8 @@ func (r *Record) Active() bool { return r.State == Running || r.State == Halting
 // Request asks for a rollout.
 type Request struct {
 	Plan
-	Targets targets.Set `json:"targets,omitzero" required:"false" doc:"default: all devices of the model"`
-	Beside  bool        `json:"beside,omitempty" doc:"allow running alongside another rollout for other devices of the same model"`
+	Targets targetspec.Set `json:"targets,omitzero" required:"false" doc:"default: all devices of the model"`
+	Beside  bool           `json:"beside,omitempty" doc:"allow running alongside another rollout for other devices of the same model"`
 }
 
 // Plan says what is rolled out, and how. Only model and version are needed.

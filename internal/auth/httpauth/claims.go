@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 )
@@ -17,7 +18,7 @@ const AllDevices = "*"
 // ClaimMapping derives a principal from the claims of an identity provider.
 type ClaimMapping struct {
 	RoleClaim   string
-	Roles       map[string]auth.Role // by claim value; the highest applies
+	Roles       map[string]rbac.Role // by claim value; the highest applies
 	GroupsClaim string               // "" is RoleClaim
 	// Groups has device groups by claim value. Unless it is empty, a user without a match has no access.
 	Groups     map[string][]string
@@ -26,32 +27,32 @@ type ClaimMapping struct {
 
 // Principal maps verified claims.
 func (m *ClaimMapping) Principal(claims jwt.Claims) auth.Principal {
-	who := auth.Principal{Name: claims.Subject(), Role: auth.None, Credential: "jwt"}
+	who := auth.Principal{Name: claims.Subject(), Role: rbac.None, Credential: "jwt"}
 	for _, claim := range slices.Backward(m.NameClaims) {
 		if isVerified(claims, claim) {
 			who.Name = cmp.Or(claims.Text(claim), who.Name)
 		}
 	}
 	values := verifiedTexts(claims, m.RoleClaim)
-	for _, role := range auth.Roles {
+	for _, role := range rbac.Roles {
 		if slices.ContainsFunc(values, func(value string) bool { return m.Roles[value] == role }) {
 			who.Role = role
 		}
 	}
-	if len(m.Groups) == 0 || who.Role == auth.Admin {
+	if len(m.Groups) == 0 || who.Role == rbac.Admin {
 		return who
 	}
 	switch groups := m.groupsOf(claims, who.Role); {
 	case len(groups) == 0:
-		who.Role = auth.None
+		who.Role = rbac.None
 	case !slices.Contains(groups, AllDevices):
-		who.Scope = &auth.Scope{Groups: groups}
+		who.Scope = &rbac.Scope{Groups: groups}
 	}
 	return who
 }
 
 // groupsOf skips the values that have a lesser role, so that a viewer of one group and operator of another cannot operate both.
-func (m *ClaimMapping) groupsOf(claims jwt.Claims, role auth.Role) (groups []string) {
+func (m *ClaimMapping) groupsOf(claims jwt.Claims, role rbac.Role) (groups []string) {
 	for _, value := range verifiedTexts(claims, cmp.Or(m.GroupsClaim, m.RoleClaim)) {
 		if own, mapped := m.Roles[value]; !mapped || own.May(role) {
 			groups = append(groups, m.Groups[value]...)

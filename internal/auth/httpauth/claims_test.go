@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 )
 
 func TestClaimsGiveNameRoleAndGroups(t *testing.T) {
 	m := ClaimMapping{
 		RoleClaim:  "teams",
-		Roles:      map[string]auth.Role{"it": auth.Admin, "north": auth.Operator, "staff": auth.Viewer, "guest": auth.Viewer},
+		Roles:      map[string]rbac.Role{"it": rbac.Admin, "north": rbac.Operator, "staff": rbac.Viewer, "guest": rbac.Viewer},
 		Groups:     map[string][]string{"north": {"b", "a"}, "staff": {AllDevices}},
 		NameClaims: []string{"email", "name"},
 	}
@@ -31,10 +31,10 @@ func TestClaimsGiveNameRoleAndGroups(t *testing.T) {
 func TestUnverifiedAddressGrantsNothing(t *testing.T) {
 	for _, claim := range []string{"email", "phone_number"} {
 		for _, m := range []ClaimMapping{
-			{RoleClaim: claim, Roles: map[string]auth.Role{"ann": auth.Operator}},
-			{RoleClaim: "team", Roles: map[string]auth.Role{"it": auth.Operator}, GroupsClaim: claim, Groups: map[string][]string{"ann": {"north"}}},
+			{RoleClaim: claim, Roles: map[string]rbac.Role{"ann": rbac.Operator}},
+			{RoleClaim: "team", Roles: map[string]rbac.Role{"it": rbac.Operator}, GroupsClaim: claim, Groups: map[string][]string{"ann": {"north"}}},
 		} {
-			for verified, want := range map[any]auth.Role{nil: auth.Operator, true: auth.Operator, false: auth.None, "false": auth.None, 0: auth.None} {
+			for verified, want := range map[any]rbac.Role{nil: rbac.Operator, true: rbac.Operator, false: rbac.None, "false": rbac.None, 0: rbac.None} {
 				claims := jwt.Claims{"team": "it", claim: "ann", claim + "_verified": verified}
 				if got := m.Principal(claims).Role; got != want {
 					t.Errorf("%+v, %v: got %s, want %s", m, claims, got, want)
@@ -45,18 +45,18 @@ func TestUnverifiedAddressGrantsNothing(t *testing.T) {
 }
 
 func TestClaimValuesMatchExactly(t *testing.T) {
-	roles := map[string]auth.Role{"admins": auth.Admin}
+	roles := map[string]rbac.Role{"admins": rbac.Admin}
 	for name, c := range map[string]struct {
 		claim  string
 		claims jwt.Claims
-		want   auth.Role
+		want   rbac.Role
 	}{
-		"one group with a space":      {"groups", jwt.Claims{"groups": "former admins"}, auth.None},
-		"another case":                {"groups", jwt.Claims{"groups": []any{"Admins"}}, auth.None},
-		"a subgroup in Keycloak":      {"groups", jwt.Claims{"groups": []any{"/guests/admins"}}, auth.None},
-		"scopes":                      {"scp", jwt.Claims{"scp": "read admins"}, auth.Admin},
-		"unverified in Entra ID":      {"email", jwt.Claims{"email": "admins", "xms_edov": false}, auth.None},
-		"a Keycloak client with dots": {"resource_access.iot.example.roles", jwt.Claims{"resource_access": map[string]any{"iot.example": map[string]any{"roles": []any{"admins"}}}}, auth.Admin},
+		"one group with a space":      {"groups", jwt.Claims{"groups": "former admins"}, rbac.None},
+		"another case":                {"groups", jwt.Claims{"groups": []any{"Admins"}}, rbac.None},
+		"a subgroup in Keycloak":      {"groups", jwt.Claims{"groups": []any{"/guests/admins"}}, rbac.None},
+		"scopes":                      {"scp", jwt.Claims{"scp": "read admins"}, rbac.Admin},
+		"unverified in Entra ID":      {"email", jwt.Claims{"email": "admins", "xms_edov": false}, rbac.None},
+		"a Keycloak client with dots": {"resource_access.iot.example.roles", jwt.Claims{"resource_access": map[string]any{"iot.example": map[string]any{"roles": []any{"admins"}}}}, rbac.Admin},
 	} {
 		m := ClaimMapping{RoleClaim: c.claim, Roles: roles}
 		if got := m.Principal(c.claims).Role; got != c.want {

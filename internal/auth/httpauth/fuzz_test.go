@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/auth/token"
@@ -19,7 +20,7 @@ func FuzzCredentials(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	secret, one, err := token.Make(auth.Admin, time.Hour, time.Now())
+	secret, one, err := token.Make(rbac.Admin, time.Hour, time.Now())
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -30,7 +31,7 @@ func FuzzCredentials(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	cfg := Config{Anonymous: auth.None, Settled: func() bool { return true }}
+	cfg := Config{Anonymous: rbac.None, Settled: func() bool { return true }}
 	guards := []*Guard{New(slog.New(slog.DiscardHandler), cfg, tokens, nil), New(slog.New(slog.DiscardHandler), cfg, tokens, issuer)}
 	id := secret[:len(secret)-10] // of a token, without the end of its proof
 	for _, header := range []string{"", "Bearer " + id, "Token " + id, "Basic " + id, "Basic Og==", "Basic YWxpY2U6", "bearer", "Bearer a.b.c", id, "Negotiate x"} {

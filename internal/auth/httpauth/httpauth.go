@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/auth/sigv4"
@@ -30,16 +31,16 @@ import (
 
 // Config says who has which role.
 type Config struct {
-	Anonymous    auth.Role            // who shows nothing; with auth.Admin nothing is checked
-	Certificates map[string]auth.Role // by common name
+	Anonymous    rbac.Role            // who shows nothing; with auth.Admin nothing is checked
+	Certificates map[string]rbac.Role // by common name
 	Claim        string               // of a JWT, whose values are in Claims
-	Claims       map[string]auth.Role // the highest counts
+	Claims       map[string]rbac.Role // the highest counts
 	// Settled reports whether this node knows all tokens of the cluster.
 	Settled func() bool
 	// CurrentAnonymous, unless nil, replaces Anonymous for each request. It may wait.
-	CurrentAnonymous func(context.Context) auth.Role
+	CurrentAnonymous func(context.Context) rbac.Role
 	// CurrentCertificates, unless nil, replaces Certificates for each request.
-	CurrentCertificates func() map[string]auth.Role
+	CurrentCertificates func() map[string]rbac.Role
 	// Unauthenticated, unless nil, is called for a request that only the anonymous role admits.
 	Unauthenticated func(*http.Request)
 	// Mapping, unless nil, replaces Claim and Claims.
@@ -76,8 +77,8 @@ type Refusal struct {
 
 // Allow returns nil if whoever sends the request has a role. It may wait for the keys of an issuer, and before it
 // refuses.
-func (g *Guard) Allow(r *http.Request, need auth.Role) *Refusal {
-	if need == auth.Anybody || g.anonymous(r).May(need) {
+func (g *Guard) Allow(r *http.Request, need rbac.Role) *Refusal {
+	if need == rbac.Anybody || g.anonymous(r).May(need) {
 		g.noteUse(r, need)
 		return nil
 	}
@@ -108,14 +109,14 @@ func (g *Guard) Allow(r *http.Request, need auth.Role) *Refusal {
 	return &Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("this requires the role %s, but %s has the role %s: ask an administrator", need, who.Name, who.Role)}
 }
 
-func (g *Guard) anonymous(r *http.Request) auth.Role {
+func (g *Guard) anonymous(r *http.Request) rbac.Role {
 	if g.cfg.CurrentAnonymous != nil {
 		return g.cfg.CurrentAnonymous(r.Context())
 	}
 	return g.cfg.Anonymous
 }
 
-func (g *Guard) certificates() map[string]auth.Role {
+func (g *Guard) certificates() map[string]rbac.Role {
 	if g.cfg.CurrentCertificates != nil {
 		return g.cfg.CurrentCertificates()
 	}
@@ -124,7 +125,7 @@ func (g *Guard) certificates() map[string]auth.Role {
 
 // noteUse records whether an admitted request has a credential, which an administrator wants to know before closing the API.
 // It verifies only the cluster's tokens, because other checks may wait.
-func (g *Guard) noteUse(r *http.Request, need auth.Role) {
+func (g *Guard) noteUse(r *http.Request, need rbac.Role) {
 	shown := credential(r)
 	who, _ := g.tokens.Find(shown, clock.Now())
 	certified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && g.certificates()[r.TLS.VerifiedChains[0][0].Subject.CommonName].May(need)
@@ -158,7 +159,7 @@ func (g *Guard) isSession(shown string) bool {
 type identityKey struct{}
 
 // Scope returns the restrictions of a request's credential, or nil. They apply even if anonymous requests may do more.
-func (g *Guard) Scope(r *http.Request) *auth.Scope {
+func (g *Guard) Scope(r *http.Request) *rbac.Scope {
 	if credential(r) == "" && !sigv4.Signed(r) {
 		return nil
 	}
@@ -214,7 +215,7 @@ func (g *Guard) certificate(chains [][]*x509.Certificate, now time.Time) (auth.P
 	if role, ok := g.certificates()[name]; ok {
 		return auth.Principal{Name: name, Role: role, Credential: "certificate"}, nil
 	}
-	return auth.Principal{Name: fmt.Sprintf("the certificate of %q", name), Role: auth.None, Credential: "certificate"}, nil
+	return auth.Principal{Name: fmt.Sprintf("the certificate of %q", name), Role: rbac.None, Credential: "certificate"}, nil
 }
 
 // credential is what a request shows: a bearer token, or a password, whoever the user. Clients of InfluxDB 2 call the
@@ -241,9 +242,9 @@ func credential(r *http.Request) string {
 func HasClusterCredential(r *http.Request) bool { return token.Is(credential(r)) || sigv4.Signed(r) }
 
 // Require is Allow without the role of anonymous requests.
-func (g *Guard) Require(r *http.Request, need auth.Role) *Refusal {
+func (g *Guard) Require(r *http.Request, need rbac.Role) *Refusal {
 	closed := *g
-	closed.cfg.Anonymous = auth.None
+	closed.cfg.Anonymous = rbac.None
 	closed.cfg.CurrentAnonymous = nil
 	return closed.Allow(r, need)
 }

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/slowdown"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 )
@@ -26,14 +26,14 @@ func guard(t *testing.T, log *bytes.Buffer, change func(*Config)) (*Guard, strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	secret, one, err := token.Make(auth.Operator, time.Hour, time.Now())
+	secret, one, err := token.Make(rbac.Operator, time.Hour, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := tokens.Set(map[string]string{"alice": one.Text()}); err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{Anonymous: auth.None, Certificates: map[string]auth.Role{"bob": auth.Viewer}, Settled: func() bool { return true }}
+	cfg := Config{Anonymous: rbac.None, Certificates: map[string]rbac.Role{"bob": rbac.Viewer}, Settled: func() bool { return true }}
 	if change != nil {
 		change(&cfg)
 	}
@@ -64,23 +64,23 @@ func TestTokensAreTakenAsClientsSendThem(t *testing.T) {
 	}
 	for _, c := range []struct {
 		r    *http.Request
-		need auth.Role
+		need rbac.Role
 		want int
 		text string
 	}{
-		{request("/", "Bearer "+secret), auth.Operator, 200, ""},
-		{request("/", "bearer  "+secret), auth.Viewer, 200, ""},
-		{request("/", "Token "+secret), auth.Telemetry, 200, ""},
-		{request("/", basic("anybody", secret)), auth.Operator, 200, ""},
-		{request("/", basic(secret, "")), auth.Operator, 200, ""},
-		{request("/write?u=x&p=" + secret), auth.Telemetry, 200, ""},
-		{request("/api/v1/devices?p=" + secret), auth.Viewer, 401, "a token is required"},
-		{request("/"), auth.Viewer, 401, "sluice token create"},
-		{request("/"), auth.Anybody, 200, ""},
-		{request("/", "Bearer "+secret), auth.Admin, 403, "requires the role admin, but alice has the role operator"},
+		{request("/", "Bearer "+secret), rbac.Operator, 200, ""},
+		{request("/", "bearer  "+secret), rbac.Viewer, 200, ""},
+		{request("/", "Token "+secret), rbac.Telemetry, 200, ""},
+		{request("/", basic("anybody", secret)), rbac.Operator, 200, ""},
+		{request("/", basic(secret, "")), rbac.Operator, 200, ""},
+		{request("/write?u=x&p=" + secret), rbac.Telemetry, 200, ""},
+		{request("/api/v1/devices?p=" + secret), rbac.Viewer, 401, "a token is required"},
+		{request("/"), rbac.Viewer, 401, "sluice token create"},
+		{request("/"), rbac.Anybody, 200, ""},
+		{request("/", "Bearer "+secret), rbac.Admin, 403, "requires the role admin, but alice has the role operator"},
 		{request("/", "Bearer "+secret), "", 403, ""},
-		{request("/", "Bearer anything"), auth.Viewer, 401, "unknown token"},
-		{request("/", "Digest x"), auth.Viewer, 401, "a token is required"},
+		{request("/", "Bearer anything"), rbac.Viewer, 401, "unknown token"},
+		{request("/", "Digest x"), rbac.Viewer, 401, "a token is required"},
 	} {
 		got := g.Allow(c.r, c.need)
 		if status(got) != c.want || got != nil && (!strings.Contains(got.Text, c.text) || strings.Contains(got.Text, secret)) {
@@ -94,11 +94,11 @@ func TestCertificatesHaveRolesByName(t *testing.T) {
 	for name, want := range map[string]int{"bob": 200, "eve": 403, "": 403} {
 		r := request("/")
 		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour)}}}}
-		if got := g.Allow(r, auth.Viewer); status(got) != want {
+		if got := g.Allow(r, rbac.Viewer); status(got) != want {
 			t.Errorf("%q: %+v, want %d", name, got, want)
 		}
 		r.TLS = &tls.ConnectionState{PeerCertificates: r.TLS.VerifiedChains[0]} // which nobody has verified
-		if got := g.Allow(r, auth.Viewer); status(got) != 401 {
+		if got := g.Allow(r, rbac.Viewer); status(got) != 401 {
 			t.Errorf("%q, not verified: %+v", name, got)
 		}
 	}
@@ -111,16 +111,16 @@ func TestCertificateThatExpiresAfterTheHandshakeIsRefused(t *testing.T) {
 	for name, chain := range map[string][]*x509.Certificate{"leaf": {expired, valid}, "issuer": {valid, expired}} {
 		r := request("/")
 		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{chain}}
-		if got := g.Allow(r, auth.Viewer); status(got) != 401 {
+		if got := g.Allow(r, rbac.Viewer); status(got) != 401 {
 			t.Errorf("expired %s: %+v, want 401", name, got)
 		}
 	}
 }
 
 func TestAnOpenAPITakesWhateverIsShown(t *testing.T) {
-	for anonymous, wants := range map[auth.Role]map[auth.Role]int{
-		auth.Admin:  {auth.Admin: 200, auth.Telemetry: 200},
-		auth.Viewer: {auth.Viewer: 200, auth.Telemetry: 401, auth.Operator: 401},
+	for anonymous, wants := range map[rbac.Role]map[rbac.Role]int{
+		rbac.Admin:  {rbac.Admin: 200, rbac.Telemetry: 200},
+		rbac.Viewer: {rbac.Viewer: 200, rbac.Telemetry: 401, rbac.Operator: 401},
 	} {
 		g, secret := guard(t, &bytes.Buffer{}, func(c *Config) { c.Anonymous = anonymous })
 		for need, want := range wants {
@@ -136,7 +136,7 @@ func TestAnOpenAPITakesWhateverIsShown(t *testing.T) {
 				t.Errorf("everybody is %s, %s needed: %+v, want %d", anonymous, need, got, want)
 			}
 		}
-		if got := g.Allow(request("/", "Bearer "+secret), auth.Operator); got != nil {
+		if got := g.Allow(request("/", "Bearer "+secret), rbac.Operator); got != nil {
 			t.Errorf("a token counts beside what everybody may: %+v", got)
 		}
 	}
@@ -144,10 +144,10 @@ func TestAnOpenAPITakesWhateverIsShown(t *testing.T) {
 
 func TestANodeThatStartsSaysThatItMayNotKnowAToken(t *testing.T) {
 	g, secret := guard(t, &bytes.Buffer{}, func(c *Config) { c.Settled = func() bool { return false } })
-	if got := g.Allow(request("/", "Bearer "+secret+"x"), auth.Viewer); status(got) != 503 || got.RetryAfter == 0 {
+	if got := g.Allow(request("/", "Bearer "+secret+"x"), rbac.Viewer); status(got) != 503 || got.RetryAfter == 0 {
 		t.Errorf("%+v", got)
 	}
-	if got := g.Allow(request("/", "Bearer "+secret), auth.Viewer); got != nil {
+	if got := g.Allow(request("/", "Bearer "+secret), rbac.Viewer); got != nil {
 		t.Errorf("one that it knows: %+v", got)
 	}
 }
@@ -160,7 +160,7 @@ func TestBadTokensAreAnsweredSlowly(t *testing.T) {
 			r := request("/", "Bearer "+shown)
 			r.RemoteAddr = addr
 			began := time.Now()
-			return status(g.Allow(r, auth.Viewer)), time.Since(began)
+			return status(g.Allow(r, rbac.Viewer)), time.Since(began)
 		}
 		const planted = "sluice_PLANTEDXXX_PLANTEDSECRET"
 		for range slowdown.AtOnce {
@@ -200,11 +200,11 @@ func TestBadTokensAreAnsweredSlowly(t *testing.T) {
 
 func TestATokenOfTheConfigurationHasItsRole(t *testing.T) {
 	g, _ := guard(t, &bytes.Buffer{}, nil)
-	g.tokens.Give("", auth.Admin)
-	g.tokens.Give("given-to-prometheus-0123", auth.Viewer)
-	for shown, want := range map[string]auth.Role{"given-to-prometheus-0123": auth.Viewer, "given-to-prometheus-012": auth.None, "": auth.None} {
+	g.tokens.Give("", rbac.Admin)
+	g.tokens.Give("given-to-prometheus-0123", rbac.Viewer)
+	for shown, want := range map[string]rbac.Role{"given-to-prometheus-0123": rbac.Viewer, "given-to-prometheus-012": rbac.None, "": rbac.None} {
 		r := &http.Request{Header: http.Header{"Authorization": {"Bearer " + shown}}}
-		if may := g.Allow(r, auth.Viewer) == nil; may != (want == auth.Viewer) || g.Allow(r, auth.Operator) == nil {
+		if may := g.Allow(r, rbac.Viewer) == nil; may != (want == rbac.Viewer) || g.Allow(r, rbac.Operator) == nil {
 			t.Errorf("%q may view: %v, or do more", shown, may)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/sigv4"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -29,7 +30,7 @@ func (g *Guard) hashBody(r *http.Request, bytesMax int64) *http.Request {
 		return r
 	}
 	r = sigv4.HashBody(r, bytesMax)
-	if g.cfg.Anonymous != auth.None {
+	if g.cfg.Anonymous != rbac.None {
 		_, _ = g.signed(r) // records that the token is in use, also where Allow does not look at it
 	}
 	return r

@@ -14,7 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 )
 
@@ -25,7 +25,7 @@ func TestSignedRequestHasTheRoleAndExpiryOfItsToken(t *testing.T) {
 	}
 	keyring, texts, ids, secrets := token.Keyring{"cluster secret"}, map[string]string{}, map[string]string{}, map[string]string{}
 	for name, created := range map[string]time.Time{"valid": time.Now(), "expired": time.Now().Add(-2 * time.Hour), "revoked": time.Now(), "plain": time.Now()} {
-		secret, one, err := token.Make(auth.Viewer, time.Hour, created)
+		secret, one, err := token.Make(rbac.Viewer, time.Hour, created)
 		if err := errors.Join(err, keyring.Seal(&one, secret)); err != nil {
 			t.Fatal(err)
 		}
@@ -40,16 +40,16 @@ func TestSignedRequestHasTheRoleAndExpiryOfItsToken(t *testing.T) {
 	if err := tokens.Set(texts); err != nil {
 		t.Fatal(err)
 	}
-	g := New(slog.New(slog.DiscardHandler), Config{Anonymous: auth.None, Settled: func() bool { return true }}, tokens, nil)
+	g := New(slog.New(slog.DiscardHandler), Config{Anonymous: rbac.None, Settled: func() bool { return true }}, tokens, nil)
 	const body = "payload"
 	for _, k := range []struct {
 		name     string
-		need     auth.Role
+		need     rbac.Role
 		bytesMax int64
 		want     string
 	}{
-		{"valid", auth.Viewer, 100, ""}, {"valid", auth.Operator, 100, "requires the role operator"}, {"valid", auth.Viewer, 3, "more than 3 bytes"},
-		{"expired", auth.Viewer, 100, "expired at"}, {"revoked", auth.Viewer, 100, "unknown token"}, {"plain", auth.Viewer, 100, "token create --aws"},
+		{"valid", rbac.Viewer, 100, ""}, {"valid", rbac.Operator, 100, "requires the role operator"}, {"valid", rbac.Viewer, 3, "more than 3 bytes"},
+		{"expired", rbac.Viewer, 100, "expired at"}, {"revoked", rbac.Viewer, 100, "unknown token"}, {"plain", rbac.Viewer, 100, "token create --aws"},
 	} {
 		r := httptest.NewRequest(http.MethodPost, "http://localhost/topics/a?qos=1", strings.NewReader(body))
 		sum := sha256.Sum256([]byte(body))

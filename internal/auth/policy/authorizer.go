@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/tick"
 	"github.com/sluice-iot/sluice/shard/device/attributes"
@@ -86,7 +87,7 @@ func (a *Authorizer) compile() error {
 func (a *Authorizer) Enforced() bool { return a.set.Load().strict }
 
 // Explain judges by the documents in force.
-func (a *Authorizer) Explain(who *Subject, action auth.Action, name string) auth.Explanation {
+func (a *Authorizer) Explain(who *Subject, action auth.Action, name string) rbac.Explanation {
 	return a.set.Load().Explain(who, action, name)
 }
 

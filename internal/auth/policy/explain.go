@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // Explain judges what a subject wants to do with a topic, a filter or a client id.
-func (s *Set) Explain(who *Subject, a auth.Action, name string) (x auth.Explanation) {
+func (s *Set) Explain(who *Subject, a auth.Action, name string) (x rbac.Explanation) {
 	if a == auth.Connect {
 		name = who.ID
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 )
 
@@ -224,7 +225,7 @@ func TestTheMissingRuleHelps(t *testing.T) {
 	}
 }
 
-func explain(t *testing.T, text string, who *Subject, a auth.Action, name string) auth.Explanation {
+func explain(t *testing.T, text string, who *Subject, a auth.Action, name string) rbac.Explanation {
 	t.Helper()
 	s, err := Compile(map[string]string{"site": text})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 type documents map[string]string
@@ -25,7 +25,7 @@ func (d documents) Change(_ context.Context, _, name string, edit func(string) (
 }
 
 func TestAccessKeyIsEncryptedAndSurvivesAChangeOfTheClusterSecret(t *testing.T) {
-	secret, one, err := Make(auth.Operator, time.Hour, time.Now())
+	secret, one, err := Make(rbac.Operator, time.Hour, time.Now())
 	if err := errors.Join(err, Keyring{"old"}.Seal(&one, secret)); err != nil {
 		t.Fatal(err)
 	}

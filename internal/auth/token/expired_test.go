@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 func TestOnlyExpiredTokensWithoutAnAlarmAreExpendable(t *testing.T) {
@@ -13,7 +13,7 @@ func TestOnlyExpiredTokensWithoutAnAlarmAreExpendable(t *testing.T) {
 	now := time.Date(2027, 6, 1, 0, 0, 0, 0, time.UTC)
 	texts := map[string]string{}
 	add := func(name string, life, expiredFor time.Duration, used string) {
-		_, token, err := Make(auth.Viewer, life, now.Add(-life-expiredFor))
+		_, token, err := Make(rbac.Viewer, life, now.Add(-life-expiredFor))
 		if err != nil {
 			t.Fatal(err)
 		}

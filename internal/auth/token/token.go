@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 const (
@@ -44,17 +44,17 @@ const (
 type Token struct {
 	ID      string    `json:"id"`
 	Hash    string    `json:"hash"` // SHA-256 of the secret
-	Role    auth.Role `json:"role"`
+	Role    rbac.Role `json:"role"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
 	Used    string    `json:"used,omitempty"`   // the last day on which it was, in UTC
 	Sealed  []byte    `json:"sealed,omitempty"` // of an access key: nonce, then the token under AES-256-GCM
 
-	Scope *auth.Scope `json:"scope,omitempty"`
+	Scope *rbac.Scope `json:"scope,omitempty"`
 }
 
 // Make makes a token. secret is what its owner shows, and is kept nowhere unless a Keyring seals it.
-func Make(role auth.Role, life time.Duration, now time.Time) (secret string, t Token, err error) {
+func Make(role rbac.Role, life time.Duration, now time.Time) (secret string, t Token, err error) {
 	if err := checkRole(role); err != nil {
 		return "", t, err
 	}
@@ -67,8 +67,8 @@ func Make(role auth.Role, life time.Duration, now time.Time) (secret string, t T
 	return prefix + t.ID + "_" + proof, t, nil
 }
 
-func checkRole(role auth.Role) error {
-	if role == auth.None || !slices.Contains(auth.Roles, role) {
+func checkRole(role rbac.Role) error {
+	if role == rbac.None || !slices.Contains(rbac.Roles, role) {
 		return fmt.Errorf("invalid role %q: use telemetry, viewer, operator or admin", role)
 	}
 	return nil

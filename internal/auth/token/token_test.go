@@ -12,10 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 )
 
-func made(t *testing.T, role auth.Role, life time.Duration) (secret, text string) {
+func made(t *testing.T, role rbac.Role, life time.Duration) (secret, text string) {
 	t.Helper()
 	secret, one, err := Make(role, life, time.Now())
 	if err != nil {
@@ -30,7 +31,7 @@ func TestTokensAreFoundUntilTheyEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alice, text := made(t, auth.Operator, time.Hour)
+	alice, text := made(t, rbac.Operator, time.Hour)
 	if !regexp.MustCompile(`^sluice_[A-Z2-7]{10}_[A-Z2-7]{26,}$`).MatchString(alice) {
 		t.Errorf("scanners look for another form than %s", alice)
 	}
@@ -41,10 +42,10 @@ func TestTokensAreFoundUntilTheyEnd(t *testing.T) {
 		t.Errorf("a document that is no token: %v", err)
 	}
 	now := time.Now()
-	if who, err := tokens.Find(alice, now); err != nil || who != (auth.Principal{Name: "alice", Role: auth.Operator}) {
+	if who, err := tokens.Find(alice, now); err != nil || who != (auth.Principal{Name: "alice", Role: rbac.Operator}) {
 		t.Errorf("%+v, %v", who, err)
 	}
-	other, _ := made(t, auth.Admin, time.Hour)
+	other, _ := made(t, rbac.Admin, time.Hour)
 	for _, bad := range []string{"", "sluice_", "sluice__", alice[:len(alice)-1], alice + "A", strings.ToLower(alice), other, alice[:18] + other[18:]} {
 		if who, err := tokens.Find(bad, now); !errors.Is(err, ErrUnknown) || who.Role != "" {
 			t.Errorf("%q: %+v, %v", bad, who, err)
@@ -63,7 +64,7 @@ func TestTokensAreFoundUntilTheyEnd(t *testing.T) {
 	if st, serr := os.Stat(path); err != nil || serr != nil || st.Mode().Perm() != 0o600 {
 		t.Fatalf("%v, %v", err, st.Mode())
 	}
-	if who, err := tokens.Find(strings.TrimSpace(string(own)), now); err != nil || who.Role != auth.Admin {
+	if who, err := tokens.Find(strings.TrimSpace(string(own)), now); err != nil || who.Role != rbac.Admin {
 		t.Errorf("the node's own: %+v, %v", who, err)
 	}
 	again, err := Open(dir)
@@ -77,14 +78,14 @@ func TestTokensAreFoundUntilTheyEnd(t *testing.T) {
 
 func TestOnlyRolesAndLivesThatMakeSenseAreGiven(t *testing.T) {
 	for _, c := range []struct {
-		role auth.Role
+		role rbac.Role
 		life time.Duration
-	}{{auth.None, time.Hour}, {auth.Anybody, time.Hour}, {"", time.Hour}, {"root", time.Hour}, {auth.Viewer, 0}, {auth.Viewer, -time.Hour}, {auth.Viewer, lifeMax + 1}} {
+	}{{rbac.None, time.Hour}, {rbac.Anybody, time.Hour}, {"", time.Hour}, {"root", time.Hour}, {rbac.Viewer, 0}, {rbac.Viewer, -time.Hour}, {rbac.Viewer, lifeMax + 1}} {
 		if secret, _, err := Make(c.role, c.life, time.Now()); err == nil || secret != "" {
 			t.Errorf("%+v is made", c)
 		}
 	}
-	_, text := made(t, auth.Viewer, time.Hour)
+	_, text := made(t, rbac.Viewer, time.Hour)
 	if err := Check(map[string]string{"a": text, "b": text}, "a"); err == nil {
 		t.Error("two tokens with one id")
 	}
@@ -97,7 +98,7 @@ func TestOnlyRolesAndLivesThatMakeSenseAreGiven(t *testing.T) {
 func TestUseIsToldOnceADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tokens, _ := Open(t.TempDir())
-		secret, text := made(t, auth.Viewer, lifeLong)
+		secret, text := made(t, rbac.Viewer, lifeLong)
 		var mu sync.Mutex
 		texts, changes := map[string]string{"ci": text}, 0
 		_ = tokens.Set(texts)
@@ -147,7 +148,7 @@ func TestUseIsToldOnceADay(t *testing.T) {
 		<-done
 	})
 	tokens, _ := Open(t.TempDir())
-	_, one, _ := Make(auth.Telemetry, 30*24*time.Hour, time.Now())
+	_, one, _ := Make(rbac.Telemetry, 30*24*time.Hour, time.Now())
 	one.Used = day(time.Now().Add(25 * 24 * time.Hour))
 	_ = tokens.Set(map[string]string{"telegraf": one.Text()})
 	if got := tokens.Troubles(time.Now().Add(26 * 24 * time.Hour)); len(got) != 1 || !strings.Contains(got[0], "telegraf is in use") {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -37,7 +38,7 @@ type known struct {
 // Open makes the node's own token in its data directory. The tokens of the cluster come with Set. They are of use
 // even if there is an error: the disk may be full.
 func Open(dir string) (*Tokens, error) {
-	secret, own, err := Make(auth.Admin, lifeMax, time.Now())
+	secret, own, err := Make(rbac.Admin, lifeMax, time.Now())
 	t := &Tokens{own: known{name: "the node's own", Token: own}}
 	t.byID.Store(&map[string]*known{})
 	path := filepath.Join(dir, OwnFile)

@@ -2,8 +2,6 @@ package health
 
 import (
 	"github.com/sluice-iot/sluice/internal/auth/policy"
-	limits "github.com/sluice-iot/sluice/internal/features/identity/access"
-	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 )
 
 // access tells that clients may do everything, and how that ends.
@@ -11,17 +9,11 @@ func access(c *Cluster, f *Findings) {
 	if c.State.ClusterID == "" {
 		return
 	}
-	mode, _ := devices.ParseMode(c.State.Settings[devices.Settings].Texts[devices.Settings])
 	switch none, dry := policy.Open(c.State.Settings[policy.Kind].Texts); {
-	case mode == devices.Required: // each has what is its own
+	case c.LoginsRequired: // each has what is its own
 	case none:
 		f.notice("every MQTT client may publish and subscribe on all topics: restrict access with `sluice policy set`; a policy with `dry_run: true` previews what it would deny (docs/guides/security.md)")
 	case dry:
 		f.notice("every MQTT client may publish and subscribe on all topics, because all policies are in dry-run mode: `sluice policy refusals` shows what they would deny; remove `dry_run: true` to enforce them")
 	}
-}
-
-// closedAPI reports whether the cluster overrules the anonymous role of every node.
-func closedAPI(c *Cluster) bool {
-	return limits.Parse(c.State.Settings[limits.Kind].Texts[limits.Kind]) == limits.Closed()
 }

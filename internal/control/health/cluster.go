@@ -18,6 +18,9 @@ type Cluster struct {
 	Nodes    []Node  // by id; before there is a cluster, those that gossip has found
 	Shards   []Shard // by id
 	NoQuorum string  // why this node reaches no majority of the meta group; "" if it does
+
+	LoginsRequired bool // of all MQTT clients
+	ClosedAPI      bool // the cluster overrules the anonymous role of every node
 }
 
 // Node is a node with what it says of itself, which is all zero if it does not answer.

@@ -55,7 +55,7 @@ func settings(c *Cluster, f *Findings) {
 			values[key][value] = append(values[key][value], string(n.ID))
 		}
 	}
-	if closedAPI(c) {
+	if c.ClosedAPI {
 		delete(values, "http.auth.anonymous")
 	}
 	inForce, _ := limits.Texts(c.State)

@@ -12,7 +12,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/internal/features/retention"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
@@ -59,6 +58,8 @@ type Node struct {
 	ExpectDivergence func(context.Context, []telemetry.ShardID) error
 	// Archived lists the copies of files in the archive; nil without one.
 	Archived func(context.Context) ([]archive.Object, error)
+	// Amend, unless nil, changes the settings with which the recovered cluster starts.
+	Amend func(*meta.Stopped)
 	// CheckStore compares the store above with the one that the cluster remembers.
 	CheckStore func(ctx context.Context, remembered string) (warning string, err error)
 
@@ -184,8 +185,8 @@ func (s *stopped) carryOut(ctx context.Context, v *Survey, stored map[telemetry.
 		return err
 	}
 	if v.Meta.Plan == PlanAlone {
-		if s.meta.State.Settings[retention.Kind].Texts[retention.Kind] != "" {
-			s.meta.SetDocument(retention.Kind, retention.Paused, retention.AfterRecovery)
+		if s.Amend != nil {
+			s.Amend(s.meta)
 		}
 		if err := s.meta.Recover(s.Identity.Peer(), s.survivors, heard, now); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
 
@@ -62,7 +62,7 @@ type Kind struct {
 // Define describes a kind of setting.
 func Define[T any](info v1.SettingKind, s Store[T]) *Kind {
 	k := &Kind{SettingKind: info, spec: reflect.TypeFor[T]()}
-	k.Text, k.ReadRole = k.spec.Kind() == reflect.String, cmp.Or(k.ReadRole, auth.Viewer)
+	k.Text, k.ReadRole = k.spec.Kind() == reflect.String, cmp.Or(k.ReadRole, rbac.Viewer)
 	k.Fields = fieldsOf(k.spec)
 	typed := func(text json.RawMessage) (spec T) {
 		_ = json.Unmarshal(text, &spec) // it is absent, or has passed conform

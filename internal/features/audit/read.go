@@ -9,12 +9,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 // ParsePosition reads what String has written.
-func ParsePosition(text string) (chain.Position, error) {
-	p := chain.Position{}
+func ParsePosition(text string) (auditlog.Position, error) {
+	p := auditlog.Position{}
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		name, number, _ := strings.Cut(strings.TrimSpace(part), ":")
 		n, err := strconv.ParseUint(number, 10, 64)
@@ -34,7 +35,7 @@ const readBytes = 1 << 20
 
 // Read passes the lines of the log to each: every log in its order, and together about in that of time. ask brings a
 // question to the shard of the log.
-func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([]byte, error), s chain.Selection, each func(line []byte) error) error {
+func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([]byte, error), s auditlog.Selection, each func(line []byte) error) error {
 	var logs []*reader
 	for l := chain.Acts; l <= chain.Refusals; l++ {
 		if s.Log == "" || s.Log == l.String() {
@@ -67,7 +68,7 @@ func Read(ctx context.Context, ask func(ctx context.Context, question []byte) ([
 	}
 }
 
-func selects(s *chain.Selection, r *Record) bool {
+func selects(s *auditlog.Selection, r *Record) bool {
 	return (s.Who == "" || s.Who == r.Who) && (s.Action == "" || s.Action == r.Action) &&
 		(s.From.IsZero() || r.Time >= s.From.UTC().Format(timeForm)) && (s.To.IsZero() || r.Time < s.To.UTC().Format(timeForm))
 }

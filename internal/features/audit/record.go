@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
@@ -41,7 +42,7 @@ type Record struct {
 	Time       string            `json:"time"` // when it began, by the clock of the node
 	Node       string            `json:"node"`
 	Who        string            `json:"who,omitempty"`
-	Role       auth.Role         `json:"role,omitempty"`
+	Role       rbac.Role         `json:"role,omitempty"`
 	Credential string            `json:"credential,omitempty"` // what kind
 	From       string            `json:"from,omitempty"`
 	Action     string            `json:"action"`

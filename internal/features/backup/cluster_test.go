@@ -16,7 +16,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
+	"github.com/sluice-iot/sluice/internal/features/backup/host"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -193,7 +194,7 @@ func stream(write func(*transfer.Writer) error) (io.ReadCloser, error) {
 func (c *cluster) BackupSnapshot(_ context.Context, of transfer.Source) (io.ReadCloser, error) {
 	view := c.shards[of.Shard].Snapshot()
 	defer view.Release()
-	head := transfer.Snapshot{Position: transfer.Position{Index: view.Progress().Applied, Term: view.Progress().Term}, Segments: c.files.Segments(of.Shard)}
+	head := host.SnapshotHead{Position: transfer.Position{Index: view.Progress().Applied, Term: view.Progress().Term}, Segments: c.files.Segments(of.Shard)}
 	head.Mark, head.Watermarks = c.mark(of.Shard, head.Index), view.Progress().Watermarks
 	if n := len(head.Segments); n > 0 {
 		head.Durable = head.Segments[n-1].To
@@ -205,9 +206,9 @@ func (c *cluster) BackupSnapshot(_ context.Context, of transfer.Source) (io.Read
 	})
 }
 
-func (c *cluster) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
+func (c *cluster) BackupFiles(ctx context.Context, of transfer.Source, r transfer.Range) (io.ReadCloser, error) {
 	return stream(func(w *transfer.Writer) error {
-		return c.files.Export(ctx, of.Shard, r, func(seg store.Segment, body io.Reader) error { return w.Item(seg, body) })
+		return c.files.Export(ctx, of.Shard, store.Range(r), func(seg store.Segment, body io.Reader) error { return w.Item(seg, body) })
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -157,7 +157,7 @@ func (p *pass) copyFiles(ctx context.Context, id telemetry.ShardID, s *Shard, st
 
 // fetchFiles copies the files of a range, which they have to fill.
 func (p *pass) fetchFiles(ctx context.Context, id telemetry.ShardID, r store.Range, copied func(File) error) error {
-	body, err := p.cluster.BackupFiles(ctx, p.source(id), r)
+	body, err := p.cluster.BackupFiles(ctx, p.source(id), transfer.Range(r))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/lib/atrest"
 	"github.com/sluice-iot/sluice/telemetry"
 )

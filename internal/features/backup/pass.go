@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
+	"github.com/sluice-iot/sluice/internal/features/backup/host"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -258,7 +259,7 @@ func (p *pass) snapshot(ctx context.Context, id telemetry.ShardID, s *Shard) err
 		return err
 	}
 	defer func() { _ = body.Close() }() // read only
-	var head transfer.Snapshot
+	var head host.SnapshotHead
 	in := transfer.NewReader(body)
 	if err := in.First(&head); err != nil {
 		return err

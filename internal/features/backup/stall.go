@@ -6,8 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/transfer"
-	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 )
 
 // stallTimeout is how long a node may send nothing. It is longer than every timeout of the node itself, whose errors say more.
@@ -41,7 +40,7 @@ func (s timeoutSource) BackupSnapshot(ctx context.Context, of transfer.Source) (
 	return withReadTimeout(s.Source.BackupSnapshot(ctx, of))
 }
 
-func (s timeoutSource) BackupFiles(ctx context.Context, of transfer.Source, r store.Range) (io.ReadCloser, error) {
+func (s timeoutSource) BackupFiles(ctx context.Context, of transfer.Source, r transfer.Range) (io.ReadCloser, error) {
 	return withReadTimeout(s.Source.BackupFiles(ctx, of, r))
 }
 

@@ -12,12 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/auth/authority"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -26,7 +25,7 @@ type Source interface {
 	BackupDescription(ctx context.Context, known uint64) (transfer.Description, error)
 	BackupLog(context.Context, transfer.LogRequest) (transfer.Log, error)
 	BackupSnapshot(context.Context, transfer.Source) (io.ReadCloser, error)
-	BackupFiles(context.Context, transfer.Source, store.Range) (io.ReadCloser, error)
+	BackupFiles(context.Context, transfer.Source, transfer.Range) (io.ReadCloser, error)
 	BackupFirmware(ctx context.Context, sha256 string) (io.ReadCloser, error)
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/shard/device"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -23,7 +23,7 @@ type Shards interface {
 	Call(ctx context.Context, id telemetry.ShardID, request []byte) ([]byte, error)
 	Query(ctx context.Context, id telemetry.ShardID, kind device.Kind, request []byte) ([]byte, error)
 	QueryAll(ctx context.Context, kind device.Kind, request []byte, some ...telemetry.ShardID) (map[telemetry.ShardID][]byte, error)
-	Targets(ctx context.Context, set targets.Set) ([]string, error)
+	Targets(ctx context.Context, set targetspec.Set) ([]string, error)
 }
 
 // Cluster returns the number of shards, or 0 before the cluster is initialised. It does not block.
@@ -128,7 +128,7 @@ func (s *Service) readSent(response []byte, devices int) ([]commandstate.Outcome
 
 // SendAll gives a command to the devices that a set selects now, and returns them with the outcome of each. After an error some
 // have it.
-func (s *Service) SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targets.Set) (devices []string, outcomes []commandstate.Outcome, _ error) {
+func (s *Service) SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targetspec.Set) (devices []string, outcomes []commandstate.Outcome, _ error) {
 	n, err := s.count()
 	if err != nil {
 		return nil, nil, err

@@ -115,7 +115,7 @@ func (w *worker) commitFeed(ctx context.Context, page feed.Page) error {
 func deliver(ctx context.Context, out writer, records []store.Record) error {
 	messages := make([]message, len(records))
 	for i := range records {
-		r := v1.FeedRecordOf(&records[i])
+		r := feed.WireRecord(&records[i])
 		value, err := json.Marshal(r)
 		if err != nil {
 			return fmt.Errorf("encode record %s: %w", r.ID, err)

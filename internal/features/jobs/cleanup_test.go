@@ -65,7 +65,7 @@ func TestJobWaitsForMemoryAndItsFirstDevicesGoAhead(t *testing.T) {
 	}
 	limit(budgets, 1<<30)
 	w.pass(time.Second)
-	w.is("large", InProgress, jobstate.Counts{Queued: fleet})
+	w.is("large", InProgress, jobspec.Counts{Queued: fleet})
 }
 
 func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
@@ -80,10 +80,10 @@ func TestResultsRollbackAndDeletionNeedNoMemory(t *testing.T) {
 	w.ok(err)
 	has(t, string(list[0].Details), "E42")
 	has(t, string(list[1].Details), "no room for details")
-	w.is("update", InProgress, jobstate.Counts{InProgress: 2})
+	w.is("update", InProgress, jobspec.Counts{InProgress: 2})
 
 	w.create(jobspec.Spec{ID: "back", After: &jobspec.After{Job: "update"}})
-	w.is("back", InProgress, jobstate.Counts{Queued: 2})
+	w.is("back", InProgress, jobspec.Counts{Queued: 2})
 	w.ok(w.Delete(t.Context(), "update", true))
 	if _, err := w.Get(t.Context(), "update"); !errors.Is(err, device.ErrNotFound) {
 		t.Errorf("the deleted job: %v", err)
@@ -107,9 +107,9 @@ func TestEndWaitingCancelsOnlyWhatDevicesHaveLeftQueued(t *testing.T) {
 		t.Errorf("%d executions were ended, want 2: %v", ended, err)
 	}
 	w.pass(time.Second)
-	w.is("plain", Completed, jobstate.Counts{Succeeded: 1, Canceled: 2})
-	w.is("paused", Paused, jobstate.Counts{Held: 3})
+	w.is("plain", Completed, jobspec.Counts{Succeeded: 1, Canceled: 2})
+	w.is("paused", Paused, jobspec.Counts{Held: 3})
 	for _, job := range []string{"continuous", "resumed", "young"} {
-		w.is(job, InProgress, jobstate.Counts{Queued: 3})
+		w.is(job, InProgress, jobspec.Counts{Queued: 3})
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -27,7 +26,7 @@ func (s *Service) Ask(ctx context.Context, r jobstate.Request) (jobstate.Answer,
 	switch {
 	case !telemetry.ValidDeviceID(r.Device):
 		return jobstate.Refuse(jobstate.InvalidRequest, "invalid thing name %.140q", r.Device), nil
-	case (r.Op == jobstate.Describe || r.Op == jobstate.Update) && r.Job != jobstate.Next && !jobspec.NamePattern.MatchString(r.Job):
+	case (r.Op == jobstate.Describe || r.Op == jobstate.Update) && r.Job != jobstate.Next && !NamePattern.MatchString(r.Job):
 		return jobstate.Refuse(jobstate.InvalidRequest, "invalid jobId %.80q: use 1 to 64 characters from A-Z a-z 0-9 _ -, or $next to read the next job", r.Job), nil
 	}
 	if a := r.Check(); a.Refusal != nil {
@@ -100,7 +99,7 @@ const (
 // adds or leaves out something.
 type members struct {
 	raw   map[string]json.RawMessage
-	wrong jobspec.Problems
+	wrong Problems
 }
 
 func (m *members) text(name string) string {

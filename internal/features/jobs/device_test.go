@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 	noon = "1799064000"
 )
 
-type counts = jobstate.Counts
+type counts = jobspec.Counts
 
 func TestADeviceIsAnsweredAndToldAsByAWS(t *testing.T) {
 	w := newWorld(t, 1)
@@ -177,7 +177,7 @@ func TestPlaceholdersAreReplacedInTheDocumentAlone(t *testing.T) {
 		return bytes.ReplaceAll(document, []byte("${link}"), []byte("for "+device))
 	}
 	for _, job := range []string{"a", "b"} {
-		w.create(jobspec.Spec{ID: job, Targets: targets.Set{IDs: []string{lamp}}, Document: []byte(`{"url":"${link}"}`)})
+		w.create(jobspec.Spec{ID: job, Targets: targetspec.Set{IDs: []string{lamp}}, Document: []byte(`{"url":"${link}"}`)})
 	}
 	has(t, w.call(describe, lamp, "a", ""), `"jobDocument":{"url":"for d-0000"}`)
 	w.call(update, lamp, "b", `{"status":"IN_PROGRESS","statusDetails":{"url":"${link}"}}`)

@@ -85,7 +85,7 @@ func Parse(file, document []byte) (s jobspec.Spec, notes []string, err error) {
 			notes = append(notes, key+" is not supported and was ignored")
 		}
 	}
-	var p jobspec.Problems
+	var p Problems
 	s = c.spec(&p)
 	s.Document = c.document(&p, document)
 	return s, notes, p.Err()
@@ -110,7 +110,7 @@ func unreadable(file []byte, err error) error {
 	return fmt.Errorf("cannot parse job: %s: %w", text, device.ErrInvalid)
 }
 
-func (c *createJob) spec(p *jobspec.Problems) jobspec.Spec {
+func (c *createJob) spec(p *Problems) jobspec.Spec {
 	rollout, schedule := &c.JobExecutionsRolloutConfig, &c.SchedulingConfig
 	grows := &rollout.ExponentialRate
 	s := jobspec.Spec{
@@ -146,7 +146,7 @@ func (c *createJob) spec(p *jobspec.Problems) jobspec.Spec {
 	return s
 }
 
-func awsTime(p *jobspec.Problems, member, text string) time.Time {
+func awsTime(p *Problems, member, text string) time.Time {
 	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t
@@ -159,7 +159,7 @@ func awsTime(p *jobspec.Problems, member, text string) time.Time {
 var parameter = regexp.MustCompile(`\$\{aws:iot:parameter:([a-zA-Z0-9_-]+)\}`)
 
 // document is the given one or that of the file, with its parameters filled in.
-func (c *createJob) document(p *jobspec.Problems, given []byte) []byte {
+func (c *createJob) document(p *Problems, given []byte) []byte {
 	text, inner := []byte(c.Document), ""
 	if json.Unmarshal(text, &inner) == nil {
 		text = []byte(inner)

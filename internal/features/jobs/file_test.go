@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/shard/device"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 const awsFile = `{"jobId":"fw-12","targets":["arn:aws:iot:eu-west-1:1:thinggroup/lamps","arn:aws:iot:eu-west-1:1:thing/a:1"],"targetSelection":"CONTINUOUS",
@@ -27,14 +27,14 @@ const awsFile = `{"jobId":"fw-12","targets":["arn:aws:iot:eu-west-1:1:thinggroup
 func read(file string) (jobspec.Spec, []string, error) {
 	s, notes, err := Parse([]byte(file), nil)
 	if err == nil {
-		err = s.Check()
+		err = Check(&s)
 	}
 	return s, notes, err
 }
 
 func TestAFileForCreateJobIsReadWhole(t *testing.T) {
 	want := jobspec.Spec{
-		ID: "fw-12", Description: "d", Targets: targets.Set{IDs: []string{"a:1"}, Groups: []string{"lamps"}}, Continuous: true, Namespace: "agent",
+		ID: "fw-12", Description: "d", Targets: targetspec.Set{IDs: []string{"a:1"}, Groups: []string{"lamps"}}, Continuous: true, Namespace: "agent",
 		Document: []byte(`{"operation":"say \"hi\""}`), Rate: jobspec.Rate{PerMinute: 900, Base: 50, Factor: 2, EveryNotified: 1000},
 		Abort: []jobspec.Abort{{Failure: "FAILED", Percent: 10, Executed: 100}}, Retries: jobspec.Retries{TimedOut: 3}, TimeoutSeconds: 3600,
 		Schedule: jobspec.Schedule{
@@ -91,7 +91,7 @@ func TestDamagedFilesAreRefusedOrReadBackAlike(t *testing.T) {
 		if again, _, err := read(string(own)); err != nil || !reflect.DeepEqual(again, s) {
 			t.Fatalf("%s\nreads back as %+v, %v", b, again, err)
 		}
-		s.Schedule.Next(s.Schedule.End)
+		nextOpening(&s.Schedule, s.Schedule.End)
 	}
 }
 
@@ -111,9 +111,9 @@ func TestWindowsOpenAsTheirCronSays(t *testing.T) {
 		"30 11 * * MON-FRI":       "2027-01-05T11:30", // it has just closed
 	} {
 		s := jobspec.Schedule{Windows: []jobspec.Window{{Start: cron, Minutes: 30}}}
-		var p jobspec.Problems
-		if s.Check(&p); len(p) > 0 || s.Next(now).Format("2006-01-02T15:04") != want {
-			t.Errorf("%s opens at %v, want %s; %v", cron, s.Next(now), want, p)
+		var p Problems
+		if checkSchedule(&s, &p); len(p) > 0 || nextOpening(&s, now).Format("2006-01-02T15:04") != want {
+			t.Errorf("%s opens at %v, want %s; %v", cron, nextOpening(&s, now), want, p)
 		}
 	}
 }

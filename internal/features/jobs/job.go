@@ -65,7 +65,7 @@ func (r *record) holds(now time.Time, sum *jobstate.Tally) (out []string) {
 		out = append(out, "resolving target devices")
 	}
 	waiting := devices(sum.Counts.Waiting + sum.Counts.Held)
-	switch next, rate := r.Spec.Schedule.Next(now), r.Spec.Rate.Now(sum.Released, sum.Counts.Succeeded); {
+	switch next, rate := nextOpening(&r.Spec.Schedule, now), r.Spec.Rate.Now(sum.Released, sum.Counts.Succeeded); {
 	case r.withheld:
 		out = append(out, "no device is offered this job after a restore or rollback: see sluice cluster resume")
 	case r.Paused:

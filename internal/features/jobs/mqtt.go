@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/broker/awsiot"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
@@ -37,7 +36,7 @@ func (s *Service) Serve(aws *awsiot.Service) {
 func (s *Service) handler(op jobstate.Op) awsiot.Handler {
 	return func(ctx context.Context, r *awsiot.Request) error {
 		namespace, ok := strings.CutPrefix(r.Value("namespace"), "namespace-")
-		if (ok || namespace != "") && (!ok || !jobspec.NamePattern.MatchString(namespace)) {
+		if (ok || namespace != "") && (!ok || !NamePattern.MatchString(namespace)) {
 			return s.invalidTopic(ctx, r)
 		}
 		if op == jobstate.Update { // as with AWS, the device has its answer before it hears of its next job

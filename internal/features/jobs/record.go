@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
 	"github.com/sluice-iot/sluice/shard/device"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -60,7 +60,7 @@ func (r *record) control(shard telemetry.ShardID) jobstate.Control {
 // definition is the job for one shard.
 func (r *record) definition(b *bulk, shard telemetry.ShardID, shards uint32) *jobstate.Definition {
 	s := &r.Spec
-	all := targets.Set{IDs: b.IDs, Groups: s.Targets.Groups, Where: s.Targets.Where}
+	all := targetspec.Set{IDs: b.IDs, Groups: s.Targets.Groups, Where: s.Targets.Where}
 	return &jobstate.Definition{
 		ID: s.ID, Targets: all.For(shard, shards), After: s.After, Continuous: s.Continuous, Created: r.Created, Document: string(b.Document),
 		Namespace: s.Namespace, Retries: s.Retries, Confirm: s.Confirm, TimeoutSeconds: s.TimeoutSeconds,

@@ -6,16 +6,16 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
 	"github.com/sluice-iot/sluice/shard/device/filter"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 const recordsPage = 500
 
 // renamedTargets replaces the name of a group. ok is false if the filter would still depend on the old name.
-func (s *Service) renamedTargets(set targets.Set, from, to string) (_ targets.Set, ok bool) {
+func (s *Service) renamedTargets(set targetspec.Set, from, to string) (_ targetspec.Set, ok bool) {
 	set.Groups = slices.Clone(set.Groups)
 	if i := slices.Index(set.Groups, from); i >= 0 {
 		set.Groups[i] = to

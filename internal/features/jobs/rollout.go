@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
 	"github.com/sluice-iot/sluice/internal/lib/slowlock"
@@ -271,7 +270,7 @@ func (r *record) decide(now time.Time, ts tallies) bool {
 		return true
 	}
 	for i := 0; i < len(r.Spec.Abort) && r.Stop < jobstate.CancelQueued; i++ {
-		if why := r.Spec.Abort[i].Met(&sum.Counts); why != "" {
+		if why := abortReason(&r.Spec.Abort[i], &sum.Counts); why != "" {
 			r.Stop, r.Reason = jobstate.CancelQueued, why
 			return true
 		}
@@ -285,11 +284,11 @@ func (r *record) decide(now time.Time, ts tallies) bool {
 		}
 		return true
 	}
-	if stop := jobspec.Stops[schedule.AtEnd]; !schedule.End.IsZero() && !now.Before(schedule.End) && r.Stop < stop {
+	if stop := stops[schedule.AtEnd]; !schedule.End.IsZero() && !now.Before(schedule.End) && r.Stop < stop {
 		r.Stop, r.Reason = stop, "its schedule ended at "+stamp(schedule.End)
 		return true
 	}
-	closed := !schedule.Next(now).Equal(now)
+	closed := !nextOpening(schedule, now).Equal(now)
 	changed := closed != r.Closed
 	if r.Closed = closed; r.Closed || r.Paused || r.withheld || r.Stop != jobstate.Running {
 		return changed

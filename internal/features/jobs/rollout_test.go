@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -19,7 +20,7 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	w := newWorld(t, 3000)
 	w.set("pump", "model", "x1")
 	w.home(id(7)).find(id(7)).retired = true
-	w.create(jobspec.Spec{ID: "a", Targets: targets.Set{IDs: []string{"typo", lamp}, Groups: []string{"all"}, Where: `attributes.model = "x1"`}})
+	w.create(jobspec.Spec{ID: "a", Targets: targetspec.Set{IDs: []string{"typo", lamp}, Groups: []string{"all"}, Where: `attributes.model = "x1"`}})
 	w.set("later", "model", "x1")
 	w.pass(time.Minute)
 	w.is("a", InProgress, counts{Queued: 3001})
@@ -37,7 +38,7 @@ func TestASnapshotHasTheDevicesOfItsMoment(t *testing.T) {
 	if !slices.IsSorted(all) || len(slices.Compact(all)) != 3001 {
 		t.Errorf("the pages have %d devices", len(all))
 	}
-	if j := w.create(jobspec.Spec{ID: "none", Targets: targets.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no devices match the targets" {
+	if j := w.create(jobspec.Spec{ID: "none", Targets: targetspec.Set{Groups: []string{"al"}}}); j.Status != Completed || j.Reason != "no devices match the targets" {
 		t.Errorf("a job for nobody is %s: %s", j.Status, j.Reason)
 	}
 }

@@ -83,7 +83,7 @@ const (
 // Create makes a job, or finds it if there is one of the same spec. When it returns, the devices have it whose turn it is: so jobs
 // that are created one after another are queued in that order. One for more than orderedMax devices it waits for only some seconds.
 func (s *Service) Create(ctx context.Context, spec jobspec.Spec) (jobspec.Job, error) {
-	if err := spec.Check(); err != nil {
+	if err := Check(&spec); err != nil {
 		return jobspec.Job{}, err
 	}
 	r, p, err := s.newRecord(&spec)
@@ -120,7 +120,7 @@ func (s *Service) newRecord(spec *jobspec.Spec) (*record, *catalog.Put, error) {
 	}
 	sum, now := sha256.Sum256(whole), s.now()
 	r := &record{state: state{Spec: *spec, Sum: hex.EncodeToString(sum[:16]), Named: len(spec.Targets.IDs), Created: now.UnixMicro()}}
-	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !spec.Schedule.Next(now).Equal(now)
+	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !nextOpening(&spec.Schedule, now).Equal(now)
 	if r.Spec.Targets.Empty() {
 		for _, id := range spec.Targets.IDs {
 			shard, err := s.shardOf(id)
@@ -139,9 +139,9 @@ func (s *Service) newRecord(spec *jobspec.Spec) (*record, *catalog.Put, error) {
 
 // insert checks what depends on the time and on other jobs, and returns the record that has the id afterwards.
 func (s *Service) insert(ctx context.Context, r *record, p *catalog.Put) (*record, error) {
-	var wrong jobspec.Problems
+	var wrong Problems
 	schedule := &r.Spec.Schedule
-	first := schedule.Next(s.now())
+	first := nextOpening(schedule, s.now())
 	wrong.Unless(!first.IsZero(), "none of the job's windows will ever open")
 	wrong.Unless(schedule.End.IsZero() || first.Before(schedule.End), "the job ends at %s, before any device could receive it", stamp(schedule.End))
 	if after := r.Spec.After; after != nil {
@@ -260,8 +260,8 @@ func (s *Service) Advance(ctx context.Context, id string, to int) error {
 
 // SetRate replaces the rate of a rollout.
 func (s *Service) SetRate(ctx context.Context, id string, rate jobspec.Rate) error {
-	var p jobspec.Problems
-	if rate.Check(&p); len(p) > 0 {
+	var p Problems
+	if checkRate(&rate, &p); len(p) > 0 {
 		return p.Err()
 	}
 	return s.change(ctx, id, func(r *record) error {

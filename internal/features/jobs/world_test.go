@@ -244,7 +244,7 @@ func (w *world) job(id string) jobspec.Job {
 	return j
 }
 
-func (w *world) is(id, status string, want jobstate.Counts) {
+func (w *world) is(id, status string, want jobspec.Counts) {
 	w.t.Helper()
 	if j := w.job(id); j.Status != status || j.Progress.Counts != want {
 		w.t.Fatalf("job %s is %s (%s) with\n%+v, want %s with\n%+v", id, j.Status, j.Reason, j.Progress.Counts, status, want)

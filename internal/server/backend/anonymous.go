@@ -13,8 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
@@ -95,7 +96,7 @@ func (c *creations) provisionedAnonymously(device string, credential *v1.Credent
 
 func (b *Backend) readCreations(ctx context.Context, keep v1.CloseRequest) (*creations, error) {
 	c := &creations{keep: keep, anonymous: map[string]bool{}, devices: map[string][]registration{}}
-	err := b.AuditLines(ctx, chain.Selection{Log: chain.Acts.String()}, func(line []byte) error {
+	err := b.AuditLines(ctx, auditlog.Selection{Log: chain.Acts.String()}, func(line []byte) error {
 		var r audit.Record
 		if err := json.Unmarshal(line, &r); err != nil {
 			return fmt.Errorf("decode an audit record: %w", err)
@@ -141,7 +142,7 @@ func (a anonymousCredential) isDevice() bool {
 // grantsAdmin reports whether a reachable node lets anonymous callers create tokens.
 func (b *Backend) grantsAdmin(ctx context.Context) bool {
 	for _, r := range b.Reports(ctx) {
-		if r.Access().Granted() == auth.Admin {
+		if r.Access().Granted() == rbac.Admin {
 			return true
 		}
 	}

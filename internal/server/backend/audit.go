@@ -9,6 +9,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/features/audit"
@@ -20,10 +21,10 @@ import (
 )
 
 // extents has the replica of a node compute the audit log again, up to these records. A node without one answers nothing.
-var extents = noderpc.Method[map[string]uint64, []chain.Extent]{Name: "audit-extents", Bulk: true}
+var extents = noderpc.Method[map[string]uint64, []auditlog.Extent]{Name: "audit-extents", Bulk: true}
 
 func (b *Backend) serveAudit() {
-	extents.Handle(b.Nodes, func(_ context.Context, upTo map[string]uint64) ([]chain.Extent, error) {
+	extents.Handle(b.Nodes, func(_ context.Context, upTo map[string]uint64) ([]auditlog.Extent, error) {
 		home, err := b.auditHome()
 		if err != nil {
 			return nil, err
@@ -60,7 +61,7 @@ func (b *Backend) askAudit(ctx context.Context, question []byte) ([]byte, error)
 const auditReadersMax = 4
 
 // AuditLines implements api.AuditLog.
-func (b *Backend) AuditLines(ctx context.Context, s chain.Selection, each func([]byte) error) error {
+func (b *Backend) AuditLines(ctx context.Context, s auditlog.Selection, each func([]byte) error) error {
 	if err := b.auditReaders.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (b *Backend) AuditLines(ctx context.Context, s chain.Selection, each func([
 const checkMax = 30 * time.Second
 
 // VerifyAudit implements api.AuditLog.
-func (b *Backend) VerifyAudit(ctx context.Context, upTo chain.Position) (out v1.AuditCheck, err error) {
+func (b *Backend) VerifyAudit(ctx context.Context, upTo auditlog.Position) (out v1.AuditCheck, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkMax)
 	defer cancel()
 	answer, err := b.askAudit(ctx, chain.AskVerify(upTo))
@@ -113,7 +114,7 @@ func (b *Backend) VerifyAudit(ctx context.Context, upTo chain.Position) (out v1.
 	return out, nil
 }
 
-func behind(list []chain.Extent, at map[string]uint64) bool {
+func behind(list []auditlog.Extent, at map[string]uint64) bool {
 	for _, l := range list {
 		if l.Last < at[l.Log] {
 			return true

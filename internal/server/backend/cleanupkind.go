@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/features/retention/cleanup"
 )
@@ -14,7 +14,7 @@ import (
 func (d declared) cleanupKind() *apply.Kind {
 	store := singleDocument(d, cleanup.Kind, cleanup.Parse)
 	store.Review = d.reviewCleanup
-	return apply.Define(v1.SettingKind{Name: cleanup.Kind, Role: auth.Admin, Single: true}, store)
+	return apply.Define(v1.SettingKind{Name: cleanup.Kind, Role: rbac.Admin, Single: true}, store)
 }
 
 func (d declared) reviewCleanup(_ context.Context, _ string, before, after cleanup.Setting) (review apply.Review, _ error) {

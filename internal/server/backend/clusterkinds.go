@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/control/endpoint"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/features/apply"
@@ -33,7 +33,7 @@ func (d declared) endpointKind() *apply.Kind {
 		return review, nil
 	}
 	store.NeverPruned = true
-	return apply.Define(v1.SettingKind{Name: endpoint.Kind, Role: auth.Admin, Single: true}, store)
+	return apply.Define(v1.SettingKind{Name: endpoint.Kind, Role: rbac.Admin, Single: true}, store)
 }
 
 func (d declared) fitnessKind() *apply.Kind {
@@ -46,7 +46,7 @@ func (d declared) fitnessKind() *apply.Kind {
 		}
 		return review, nil
 	}
-	return apply.Define(v1.SettingKind{Name: fitness.Kind, Role: auth.Admin, Single: true}, store)
+	return apply.Define(v1.SettingKind{Name: fitness.Kind, Role: rbac.Admin, Single: true}, store)
 }
 
 // singleDocument stores a spec as JSON under the name of its kind. It does not wait for the other nodes, which may be unfit

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/identity/access"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/server"
@@ -23,7 +23,7 @@ const lockoutPage = 5000
 
 func (b *Backend) serveLockouts() {
 	anonymousCallers.Handle(b.Nodes, func(context.Context, struct{}) ([]access.Caller, error) {
-		if r := b.Report(); b.Callers == nil || r.Access().Granted() == auth.None {
+		if r := b.Report(); b.Callers == nil || r.Access().Granted() == rbac.None {
 			return nil, nil
 		}
 		return b.Callers.List(), nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/features/identity/people"
@@ -41,7 +41,7 @@ func (b *Backend) RecordLogout(ctx context.Context, user string, l people.Logout
 }
 
 func (d declared) teamKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "team", Role: auth.Admin}, apply.Store[people.Team]{
+	return apply.Define(v1.SettingKind{Name: "team", Role: rbac.Admin}, apply.Store[people.Team]{
 		Read: d.teams,
 		Set:  d.setTeam,
 		Delete: func(ctx context.Context, name string) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/policy"
@@ -73,12 +74,12 @@ func (b *Backend) RemovePolicy(ctx context.Context, name string) error {
 }
 
 // Explain implements api.Policies.
-func (b *Backend) Explain(ctx context.Context, who auth.Client, action auth.Action, topic string) (auth.Explanation, error) {
+func (b *Backend) Explain(ctx context.Context, who auth.Client, action auth.Action, topic string) (rbac.Explanation, error) {
 	subject := policy.Subject{Client: who, Fleet: map[string]string{}}
 	if who.Device != "" {
 		a, err := b.Shards.Attributes(ctx, who.Device)
 		if err != nil && !errors.Is(err, v1.ErrNotFound) {
-			return auth.Explanation{}, err
+			return rbac.Explanation{}, err
 		}
 		for _, x := range a.Attributes {
 			if strings.HasPrefix(x.Key, telemetry.FleetPrefix) {

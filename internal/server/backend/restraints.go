@@ -7,9 +7,9 @@ import (
 	"regexp"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/broker/restraint"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -48,7 +48,7 @@ func restraintStore[T restraint.Spec](d declared, kind string) apply.Store[T] {
 
 func (d declared) rateLimitKind() *apply.Kind {
 	store := restraintStore[restraint.Limit](d, restraint.LimitKind)
-	return apply.Define(v1.SettingKind{Name: restraint.LimitKind, Role: auth.Operator}, store)
+	return apply.Define(v1.SettingKind{Name: restraint.LimitKind, Role: rbac.Operator}, store)
 }
 
 // A network with a shorter prefix than these is more than one customer or site.
@@ -77,7 +77,7 @@ func (d declared) blockKind() *apply.Kind {
 		}
 		return review, nil
 	}
-	return apply.Define(v1.SettingKind{Name: restraint.BlockKind, Role: auth.Operator}, store)
+	return apply.Define(v1.SettingKind{Name: restraint.BlockKind, Role: rbac.Operator}, store)
 }
 
 // makeRoomForBlock deletes the expired blocks if a new one would exceed the limit.

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 )
@@ -84,5 +84,5 @@ func (d declared) secretFieldsKind() *apply.Kind {
 		}
 		return review, nil
 	}
-	return apply.Define(v1.SettingKind{Name: secretFieldsKind, Role: auth.Admin, Single: true}, store)
+	return apply.Define(v1.SettingKind{Name: secretFieldsKind, Role: rbac.Admin, Single: true}, store)
 }

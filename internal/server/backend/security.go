@@ -8,8 +8,8 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/identity/access"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/server"
@@ -18,8 +18,8 @@ import (
 // Access returns a node's anonymous role.
 func (r *Report) Access() access.Node {
 	return access.Node{
-		Configured: cmp.Or(auth.Role(r.Settings["http.auth.anonymous"]), auth.Admin),
-		Limit:      cmp.Or(r.AnonymousLimit, auth.Admin),
+		Configured: cmp.Or(rbac.Role(r.Settings["http.auth.anonymous"]), rbac.Admin),
+		Limit:      cmp.Or(r.AnonymousLimit, rbac.Admin),
 	}
 }
 
@@ -51,7 +51,7 @@ func (b *Backend) SecurityState(ctx context.Context) (v1.Security, error) {
 		Closed:       limit == access.Closed() && mode == devices.Required,
 		Anonymous:    limit.Anonymous,
 		DeviceLogins: string(mode),
-		Nodes:        map[string]auth.Role{},
+		Nodes:        map[string]rbac.Role{},
 	}
 	for id, r := range b.Reports(ctx) {
 		state.Nodes[string(id)] = r.Access().Granted()
@@ -99,6 +99,6 @@ func (b *Backend) requireCredentials(ctx context.Context) error {
 }
 
 // OpenAPI implements api.Security.
-func (b *Backend) OpenAPI(ctx context.Context, role auth.Role) error {
+func (b *Backend) OpenAPI(ctx context.Context, role rbac.Role) error {
 	return b.changeDocument(ctx, access.Kind, access.Kind, replace(access.Limit{Anonymous: role, Declared: true}.Text()))
 }

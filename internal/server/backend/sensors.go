@@ -6,13 +6,13 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
 )
 
 func (d declared) sensorKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "sensor", Role: auth.Operator}, apply.Store[sensor.Declaration]{
+	return apply.Define(v1.SettingKind{Name: "sensor", Role: rbac.Operator}, apply.Store[sensor.Declaration]{
 		Read: func(ctx context.Context) (map[string]sensor.Declaration, error) {
 			return sensor.Decode(d.Documents.Texts(ctx, sensor.Kind))
 		},

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/policy"
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
@@ -21,13 +21,13 @@ import (
 )
 
 func (d declared) mappingKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "mapping", Role: auth.Operator}, apply.Store[string]{
+	return apply.Define(v1.SettingKind{Name: "mapping", Role: rbac.Operator}, apply.Store[string]{
 		Read: d.texts(meta.Mappings), Set: d.PutMapping, Delete: d.RemoveMapping,
 	})
 }
 
 func (d declared) deviceTagsKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "device-tags", Role: auth.Operator, Single: true}, apply.Store[v1.DeviceTags]{
+	return apply.Define(v1.SettingKind{Name: "device-tags", Role: rbac.Operator, Single: true}, apply.Store[v1.DeviceTags]{
 		Read: func(ctx context.Context) (map[string]v1.DeviceTags, error) {
 			tags, err := d.DeviceTags(ctx)
 			return single(v1.DeviceTags{Tags: tags}, len(tags) > 0), err
@@ -38,21 +38,21 @@ func (d declared) deviceTagsKind() *apply.Kind {
 }
 
 func (d declared) policyKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "policy", Role: auth.Admin}, apply.Store[string]{
+	return apply.Define(v1.SettingKind{Name: "policy", Role: rbac.Admin}, apply.Store[string]{
 		Read: d.texts(policy.Kind), Set: d.storePolicy, Delete: d.RemovePolicy, Review: d.reviewPolicy,
 	})
 }
 
 func (d declared) templateKind() *apply.Kind {
 	fields := d.secretFields()
-	return apply.Define(v1.SettingKind{Name: "template", Role: auth.Admin}, apply.Store[string]{
+	return apply.Define(v1.SettingKind{Name: "template", Role: rbac.Admin}, apply.Store[string]{
 		Read: d.texts(provision.TemplatesKind), Set: d.PutTemplate, Delete: d.RemoveTemplate,
 		Embedded: func(text string) []string { return provision.DeclaredSecrets(text, fields) },
 	})
 }
 
 func (d declared) retentionKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "retention", Role: auth.Admin, Single: true}, apply.Store[retentionSpec]{
+	return apply.Define(v1.SettingKind{Name: "retention", Role: rbac.Admin, Single: true}, apply.Store[retentionSpec]{
 		Read: func(ctx context.Context) (map[string]retentionSpec, error) {
 			rules, err := d.retentionRules(ctx)
 			return single(retentionSpec{describeRetention(rules)}, len(rules) > 0), err
@@ -65,7 +65,7 @@ func (d declared) retentionKind() *apply.Kind {
 func (d declared) receiverKind() *apply.Kind {
 	receivers := d.services.Receivers
 	return apply.Define(v1.SettingKind{
-		Name: "receiver", Role: auth.Admin, Secrets: fieldsWith[v1.ReceiverSecrets]("json"),
+		Name: "receiver", Role: rbac.Admin, Secrets: fieldsWith[v1.ReceiverSecrets]("json"),
 	}, apply.Store[v1.ReceiverRequest]{
 		Read: receivers.Definitions, Delete: receivers.RemoveReceiver,
 		Rename: renameIn(alertlog.ReceiversSettings), Selectors: []string{"match.*"},
@@ -80,7 +80,7 @@ func (d declared) receiverKind() *apply.Kind {
 }
 
 func (d declared) ruleKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: "rule", Role: auth.Operator}, apply.Store[v1.RuleDefinition]{
+	return apply.Define(v1.SettingKind{Name: "rule", Role: rbac.Operator}, apply.Store[v1.RuleDefinition]{
 		Read: byName(func(ctx context.Context) ([]v1.Rule, error) { return d.RuleDefinitions(ctx), nil },
 			func(r v1.Rule) (string, v1.RuleDefinition) { return r.Name, r.RuleDefinition }),
 		Set: d.setRule, Delete: d.RemoveRule, Rename: d.renameRule, Selectors: []string{"devices"},
@@ -89,7 +89,7 @@ func (d declared) ruleKind() *apply.Kind {
 
 func (d declared) peersKind() *apply.Kind {
 	peers := d.services.Peers
-	return apply.Define(v1.SettingKind{Name: "peers", Role: auth.Operator}, apply.Store[v1.PeerComparison]{
+	return apply.Define(v1.SettingKind{Name: "peers", Role: rbac.Operator}, apply.Store[v1.PeerComparison]{
 		Read: d.comparisons, Set: peers.Set, Delete: peers.Delete,
 		Rename: (&detection.Control{Documents: d.Documents}).RenameComparison, Selectors: []string{"where"},
 	})
@@ -97,7 +97,7 @@ func (d declared) peersKind() *apply.Kind {
 
 func (d declared) dashboardKind() *apply.Kind {
 	boards := dashboards{d.Backend}
-	return apply.Define(v1.SettingKind{Name: "dashboard", Role: auth.Operator}, apply.Store[dashboardSpec]{
+	return apply.Define(v1.SettingKind{Name: "dashboard", Role: rbac.Operator}, apply.Store[dashboardSpec]{
 		Read: byName(boards.Dashboards, func(b v1.Dashboard) (string, dashboardSpec) { return b.Name, dashboardSpec{b.Variables, b.Panels} }),
 		Set: func(ctx context.Context, name string, b dashboardSpec) error {
 			return errorOf(boards.PutDashboard(ctx, name, v1.DashboardRequest{Panels: b.Panels, Variables: b.Variables}))
@@ -108,7 +108,7 @@ func (d declared) dashboardKind() *apply.Kind {
 
 func (d declared) groupKind() *apply.Kind {
 	groups := d.groups
-	return apply.Define(v1.SettingKind{Name: "group", Role: auth.Operator}, apply.Store[groupSpec]{
+	return apply.Define(v1.SettingKind{Name: "group", Role: rbac.Operator}, apply.Store[groupSpec]{
 		Read: groups.read, Set: groups.set, Review: groups.review, Rename: d.renameGroup, Renaming: groups.renaming,
 		Delete: groups.remove, Holders: groups.readHolders, Selectors: []string{"where"},
 	})
@@ -117,7 +117,7 @@ func (d declared) groupKind() *apply.Kind {
 func (d declared) connectorKind(direction v1.ConnectorDirection) *apply.Kind {
 	connectors := d.services.Connectors
 	return apply.Define(v1.SettingKind{
-		Name: string(direction), Role: auth.Admin, ReadRole: auth.Admin, Secrets: fieldsWith[v1.ConnectorConfig]("writeOnly"),
+		Name: string(direction), Role: rbac.Admin, ReadRole: rbac.Admin, Secrets: fieldsWith[v1.ConnectorConfig]("writeOnly"),
 	}, apply.Store[v1.ConnectorConfig]{
 		Read: func(ctx context.Context) (map[string]v1.ConnectorConfig, error) {
 			return connectors.Definitions(ctx, direction)

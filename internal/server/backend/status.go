@@ -8,15 +8,17 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/fill"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/placement"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/features/identity/access"
+	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/shard/device/readings"
@@ -59,7 +61,7 @@ type Report struct {
 	Dormant      []alarm.Alarm `json:"dormant,omitempty"`       // see health.Report
 	Suspected    []alarm.Code  `json:"suspected,omitempty"`
 
-	AnonymousLimit auth.Role `json:"anonymous_limit,omitempty"` // see Access
+	AnonymousLimit rbac.Role `json:"anonymous_limit,omitempty"` // see Access
 
 	Headroom *v1.Headroom `json:"headroom,omitempty"`
 
@@ -111,6 +113,9 @@ func (b *Backend) Status(ctx context.Context) (v1.Status, error) {
 		out.RetentionSeconds = int64(b.Database.Retention() / time.Second)
 	}
 	known := health.Cluster{State: st, Shards: examined(out.Shards), NoQuorum: b.NoQuorum()}
+	logins, _ := devices.ParseMode(st.Settings[devices.Settings].Texts[devices.Settings])
+	known.LoginsRequired = logins == devices.Required
+	known.ClosedAPI = access.Parse(st.Settings[access.Kind].Texts[access.Kind]) == access.Closed()
 	reports := b.Reports(ctx)
 	for i := range out.Nodes {
 		n := &out.Nodes[i]

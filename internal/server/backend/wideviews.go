@@ -6,13 +6,13 @@ import (
 	"fmt"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/features/views"
 )
 
 func (d declared) viewKind() *apply.Kind {
-	return apply.Define(v1.SettingKind{Name: views.Kind, Role: auth.Admin}, apply.Store[views.View]{
+	return apply.Define(v1.SettingKind{Name: views.Kind, Role: rbac.Admin}, apply.Store[views.View]{
 		Read: func(ctx context.Context) (map[string]views.View, error) {
 			return views.Decode(d.Documents.Texts(ctx, views.Kind))
 		},

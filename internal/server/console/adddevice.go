@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server"
 )
 
@@ -18,9 +18,9 @@ const firstReadingsShown = 20
 // The form is not below /devices/, where any name is a device.
 func addDevicePages() []page {
 	return []page{
-		{pattern: "GET /add-device", role: auth.Operator, title: "Add a device", section: "/devices", handle: showDeviceForm},
-		{pattern: "POST /add-device", role: auth.Operator, title: "Add a device", section: "/devices", handle: addDevice},
-		{pattern: "GET /devices/{id}/connect", role: auth.Viewer, title: "Connect a device", handle: showConnection},
+		{pattern: "GET /add-device", role: rbac.Operator, title: "Add a device", section: "/devices", handle: showDeviceForm},
+		{pattern: "POST /add-device", role: rbac.Operator, title: "Add a device", section: "/devices", handle: addDevice},
+		{pattern: "GET /devices/{id}/connect", role: rbac.Viewer, title: "Connect a device", handle: showConnection},
 	}
 }
 

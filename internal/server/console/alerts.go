@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
@@ -18,14 +18,14 @@ const alertsShown = 50
 
 func alertPages() []page {
 	return []page{
-		{pattern: "GET /alerts", role: auth.Viewer, title: "Alerts", handle: listAlerts},
-		{pattern: "POST /alerts", role: auth.Operator, title: "Alerts", handle: acknowledgeAlerts},
-		{pattern: "GET /alerts/{id}", role: auth.Viewer, title: "Alert", handle: showAlert},
-		{pattern: "POST /alerts/{id}/ack", role: auth.Operator, title: "Alert", handle: acknowledge},
-		{pattern: "POST /alerts/{id}/normal", role: auth.Operator, title: "Alert", handle: markNormal},
+		{pattern: "GET /alerts", role: rbac.Viewer, title: "Alerts", handle: listAlerts},
+		{pattern: "POST /alerts", role: rbac.Operator, title: "Alerts", handle: acknowledgeAlerts},
+		{pattern: "GET /alerts/{id}", role: rbac.Viewer, title: "Alert", handle: showAlert},
+		{pattern: "POST /alerts/{id}/ack", role: rbac.Operator, title: "Alert", handle: acknowledge},
+		{pattern: "POST /alerts/{id}/normal", role: rbac.Operator, title: "Alert", handle: markNormal},
 
 		// Notifications that have been sent link to this address.
-		{pattern: "GET /anomalies/{id}", role: auth.Viewer, title: "Alert", section: "/alerts", handle: redirectToAlert},
+		{pattern: "GET /anomalies/{id}", role: rbac.Viewer, title: "Alert", section: "/alerts", handle: redirectToAlert},
 	}
 }
 

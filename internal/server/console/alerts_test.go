@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	alerthistory "github.com/sluice-iot/sluice/internal/features/alerts/history"
 	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/store/alertquery"
@@ -29,7 +29,7 @@ func (m *memoryAlerts) List(ctx context.Context, q alertquery.Query) (alerthisto
 
 // siteWithAlerts has 120 open alerts. The oldest is the only critical one.
 func siteWithAlerts(t *testing.T) *site {
-	s := newSite(t, auth.Operator)
+	s := newSite(t, rbac.Operator)
 	for i := range 120 {
 		a := telemetry.Anomaly{
 			ID: fmt.Sprint("0-1-", i), Device: fmt.Sprint("d", i), Opened: int64(i+1) * 1e6, Severity: 60, Kind: telemetry.AlertRule, Rule: "warm",
@@ -46,7 +46,7 @@ func siteWithAlerts(t *testing.T) *site {
 func TestAlertsAreFilteredByTheURL(t *testing.T) {
 	s := siteWithAlerts(t)
 	s.alerts.warning = "the database is unavailable"
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	for path, want := range map[string][]string{
 		"/":                   {"120 alerts firing", "d0: rule fire"},
 		"/alerts":             {"120 open alerts", "rule fire", "Next page"},
@@ -68,7 +68,7 @@ func TestAlertsAreFilteredByTheURL(t *testing.T) {
 }
 
 func TestBulkAcknowledgementCoversOnlyTheSelection(t *testing.T) {
-	b := siteWithAlerts(t).browser(auth.None)
+	b := siteWithAlerts(t).browser(rbac.None)
 	b.post("/alerts?attribute=site%3DOslo", url.Values{"do": {"all"}, "id": {"0-1-1"}}).has(http.StatusOK, "Acknowledged 60 alerts.")
 	b.post("/alerts", url.Values{"do": {"selected"}, "id": {"0-1-1", "0-1-2"}}).has(http.StatusOK, "Acknowledged 2 alerts.")
 	b.post("/alerts", url.Values{"do": {"selected"}}).has(http.StatusBadRequest, "select at least one")

@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/features/audit"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 func auditPages() []page {
 	return []page{
-		{pattern: "GET /audit", role: auth.Admin, title: "Audit", handle: listAudit},
-		{pattern: "GET /audit/check", role: auth.Admin, title: "Audit log verification", handle: checkAudit},
+		{pattern: "GET /audit", role: rbac.Admin, title: "Audit", handle: listAudit},
+		{pattern: "GET /audit/check", role: rbac.Admin, title: "Audit log verification", handle: checkAudit},
 	}
 }
 
@@ -34,7 +34,7 @@ func listAudit(v *visit) (answer, error) {
 // for periods that reach further back, until a page is full.
 func askAudit(v *visit) (l auditList, err error) {
 	query := v.r.URL.Query()
-	s := chain.Selection{Log: cmp.Or(query.Get("log"), "acts"), Who: strings.TrimSpace(query.Get("who")), Action: strings.TrimSpace(query.Get("action"))}
+	s := auditlog.Selection{Log: cmp.Or(query.Get("log"), "acts"), Who: strings.TrimSpace(query.Get("who")), Action: strings.TrimSpace(query.Get("action"))}
 	found, end := latest[audit.Record]{below: query.Get("cursor")}, time.Now()
 	if found.below != "" {
 		at, _, _ := strings.Cut(found.below, "_")

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // A client id is any text, including "..", so it is a parameter instead of a path segment.
 func clientPages() []page {
 	return []page{
-		{pattern: "GET /clients", role: auth.Viewer, title: "MQTT clients", handle: listClients},
-		{pattern: "POST /clients", role: auth.Operator, title: "MQTT clients", handle: disconnectClient},
+		{pattern: "GET /clients", role: rbac.Viewer, title: "MQTT clients", handle: listClients},
+		{pattern: "POST /clients", role: rbac.Operator, title: "MQTT clients", handle: disconnectClient},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -35,7 +36,7 @@ type Node struct {
 type API interface {
 	Handler() http.Handler
 	Who(r *http.Request) auth.Principal
-	Allow(r *http.Request, need auth.Role) *httpauth.Refusal
+	Allow(r *http.Request, need rbac.Role) *httpauth.Refusal
 }
 
 // Console implements api.Pages. Its methods may be called from any goroutine.

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/server"
@@ -36,19 +36,19 @@ type site struct {
 	handler http.Handler
 	cluster *apitest.Cluster
 	tokens  *token.Tokens
-	secrets map[auth.Role]string
+	secrets map[rbac.Role]string
 }
 
-func newSite(t *testing.T, everybody auth.Role, change ...func(*server.Backend)) *site {
+func newSite(t *testing.T, everybody rbac.Role, change ...func(*server.Backend)) *site {
 	t.Helper()
-	s := &site{t: t, secrets: map[auth.Role]string{}}
+	s := &site{t: t, secrets: map[rbac.Role]string{}}
 	var err error
 	s.cluster, err = apitest.New()
 	must(t, err)
 	s.tokens, err = token.Open(t.TempDir())
 	must(t, err)
 	texts := map[string]string{}
-	for _, role := range auth.Roles[1:] {
+	for _, role := range rbac.Roles[1:] {
 		secret, one, err := token.Make(role, time.Hour, time.Now())
 		must(t, err)
 		s.secrets[role], texts[string(role)] = secret, one.Text()
@@ -58,7 +58,7 @@ func newSite(t *testing.T, everybody auth.Role, change ...func(*server.Backend))
 	backend := s.cluster.Backend()
 	s.alerts = &memoryAlerts{Alerts: backend.Alerts}
 	backend.Alerts = s.alerts
-	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: everybody, Certificates: map[string]auth.Role{"alice": auth.Admin}, Settled: func() bool { return true }}, s.tokens, nil)
+	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: everybody, Certificates: map[string]rbac.Role{"alice": rbac.Admin}, Settled: func() bool { return true }}, s.tokens, nil)
 	for _, f := range change {
 		f(&backend)
 	}
@@ -91,12 +91,12 @@ type browser struct {
 }
 
 // browser has logged in, unless the role is auth.None.
-func (s *site) browser(role auth.Role) *browser {
+func (s *site) browser(role rbac.Role) *browser {
 	s.t.Helper()
 	jar, _ := cookiejar.New(nil)
 	b := &browser{site: s, http: &http.Client{Jar: jar, Transport: &http.Transport{}}}
 	s.t.Cleanup(b.http.CloseIdleConnections)
-	if role != auth.None {
+	if role != rbac.None {
 		b.post("/login", url.Values{"token": {s.secrets[role]}}).has(http.StatusOK, "Log out")
 	}
 	return b
@@ -153,22 +153,22 @@ const asBrowser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0
 // quarantine leaves a message there, and returns its page.
 func (s *site) quarantine(payload string) string {
 	s.t.Helper()
-	s.browser(auth.None).send(http.MethodPost, "/api/v1/telemetry", payload, "Authorization", "Bearer "+s.secrets[auth.Telemetry])
+	s.browser(rbac.None).send(http.MethodPost, "/api/v1/telemetry", payload, "Authorization", "Bearer "+s.secrets[rbac.Telemetry])
 	found, err := s.cluster.Quarantined(s.t.Context(), server.QuarantineQuery{To: 1 << 62, Limit: 1})
 	must(s.t, err)
 	return "/quarantine/" + found[0].ID
 }
 
 func TestEveryPageAsksForItsRole(t *testing.T) {
-	s := newSite(t, auth.None)
-	nobody, viewer, operator := s.browser(auth.None), s.browser(auth.Viewer), s.browser(auth.Operator)
+	s := newSite(t, rbac.None)
+	nobody, viewer, operator := s.browser(rbac.None), s.browser(rbac.Viewer), s.browser(rbac.Operator)
 	for _, p := range pages() {
 		method, _, _ := strings.Cut(p.pattern, " ")
 		path := strings.NewReplacer("{", "", "}", "", "...", "").Replace(p.path())
-		if p.role == auth.Anybody {
+		if p.role == rbac.Anybody {
 			continue
 		}
-		if method != http.MethodGet && auth.Viewer.May(p.role) {
+		if method != http.MethodGet && rbac.Viewer.May(p.role) {
 			t.Errorf("%s is for viewers", p.pattern)
 		}
 		form := `name="token"`
@@ -178,7 +178,7 @@ func TestEveryPageAsksForItsRole(t *testing.T) {
 		if r := nobody.send(method, path, "").has(http.StatusUnauthorized, form); strings.Contains(r.Header.Get("WWW-Authenticate"), "Basic") {
 			t.Errorf("%s: the browser would ask for a password itself", p.pattern)
 		}
-		for role, b := range map[auth.Role]*browser{auth.Viewer: viewer, auth.Operator: operator} {
+		for role, b := range map[rbac.Role]*browser{rbac.Viewer: viewer, rbac.Operator: operator} {
 			if !role.May(p.role) {
 				b.send(method, path, "").has(http.StatusForbidden, form, "requires the role "+string(p.role))
 			}
@@ -187,29 +187,29 @@ func TestEveryPageAsksForItsRole(t *testing.T) {
 }
 
 func TestTheAPIDecidesWhateverAPageClaims(t *testing.T) {
-	s := newSite(t, auth.None)
+	s := newSite(t, rbac.None)
 	path := s.quarantine("no telemetry")
 	logger := slog.New(slog.DiscardHandler)
 	backend := s.cluster.Backend()
-	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: auth.None, Settled: func() bool { return true }}, s.tokens, nil)
+	backend.Guard = httpauth.New(logger, httpauth.Config{Anonymous: rbac.None, Settled: func() bool { return true }}, s.tokens, nil)
 	srv, err := server.New(logger, nil, server.Config{}, backend)
 	must(t, err)
 	c, err := New(logger, Config{Secrets: []string{"s"}}, srv)
 	must(t, err)
-	c.add(page{pattern: "POST /careless/{id}", role: auth.Viewer, title: "Careless", handle: settleQuarantined})
+	c.add(page{pattern: "POST /careless/{id}", role: rbac.Viewer, title: "Careless", handle: settleQuarantined})
 	r := httptest.NewRequest(http.MethodPost, strings.Replace(path, "quarantine", "careless", 1), strings.NewReader("do=drop"))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set("Authorization", "Bearer "+s.secrets[auth.Viewer])
+	r.Header.Set("Authorization", "Bearer "+s.secrets[rbac.Viewer])
 	w := httptest.NewRecorder()
 	if c.mux.ServeHTTP(w, r); w.Code != http.StatusForbidden {
 		t.Errorf("status %d: %s", w.Code, w.Body)
 	}
-	s.browser(auth.Viewer).get(path).has(http.StatusOK, "no telemetry", "!<form method=\"post\" action=\"/quarantine")
+	s.browser(rbac.Viewer).get(path).has(http.StatusOK, "no telemetry", "!<form method=\"post\" action=\"/quarantine")
 }
 
 func TestALoginCountsAtThePagesUntilItsTokenEnds(t *testing.T) {
-	s := newSite(t, auth.None)
-	b := s.browser(auth.Admin)
+	s := newSite(t, rbac.None)
+	b := s.browser(rbac.Admin)
 	b.get("/shards").has(http.StatusOK, `href="/audit"`)
 	b.get("/api/v1/status").has(http.StatusUnauthorized)
 	must(t, s.tokens.Set(nil))
@@ -219,16 +219,16 @@ func TestALoginCountsAtThePagesUntilItsTokenEnds(t *testing.T) {
 }
 
 func TestALoginThatHasEndedHidesNoOtherCredential(t *testing.T) {
-	s := newSite(t, auth.None)
-	b := s.browser(auth.Admin)
-	secret, proxy, err := token.Make(auth.Viewer, time.Hour, time.Now())
+	s := newSite(t, rbac.None)
+	b := s.browser(rbac.Admin)
+	secret, proxy, err := token.Make(rbac.Viewer, time.Hour, time.Now())
 	must(t, err)
 	must(t, s.tokens.Set(map[string]string{"proxy": proxy.Text()}))
 	b.get("/shards", "Authorization", "Bearer "+secret).has(http.StatusOK, "proxy", `!href="/audit"`)
 }
 
 func TestACertificateTakesThePlaceOfALogin(t *testing.T) {
-	s := newSite(t, auth.None)
+	s := newSite(t, rbac.None)
 	r := httptest.NewRequest(http.MethodGet, "https://sluice.example/shards", nil)
 	r.TLS.VerifiedChains = [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "alice"}, NotAfter: time.Now().Add(time.Hour)}}}
 	w := httptest.NewRecorder()
@@ -237,10 +237,10 @@ func TestACertificateTakesThePlaceOfALogin(t *testing.T) {
 }
 
 func TestLoginsThatFailSayWhy(t *testing.T) {
-	s := newSite(t, auth.None)
-	b := s.browser(auth.None)
+	s := newSite(t, rbac.None)
+	b := s.browser(rbac.None)
 	for shown, want := range map[string]string{
-		" ": "is missing", "sluice_x": "Unknown token", "a\nb\x00": "Unknown token", s.secrets[auth.Telemetry]: "requires the role viewer", strings.Repeat("x", 20_000): "does not fit in cookies",
+		" ": "is missing", "sluice_x": "Unknown token", "a\nb\x00": "Unknown token", s.secrets[rbac.Telemetry]: "requires the role viewer", strings.Repeat("x", 20_000): "does not fit in cookies",
 	} {
 		if r := b.post("/login", url.Values{"token": {shown}}).has(0, want); len(r.Cookies()) > 0 || len(shown) > 9 && strings.Contains(r.body, shown) {
 			t.Errorf("%.20q has left a cookie, or is in the page", shown)
@@ -248,12 +248,12 @@ func TestLoginsThatFailSayWhy(t *testing.T) {
 	}
 	b.post("/login", url.Values{"token": {strings.Repeat("x", 1<<17)}}).has(http.StatusRequestEntityTooLarge)
 	b.http.Jar = nil
-	b.post("/login", url.Values{"token": {s.secrets[auth.Viewer]}}).has(http.StatusUnauthorized, "allow cookies")
+	b.post("/login", url.Values{"token": {s.secrets[rbac.Viewer]}}).has(http.StatusUnauthorized, "allow cookies")
 }
 
 func TestALoginLeadsNowhereElse(t *testing.T) {
-	s := newSite(t, auth.None)
-	b := s.browser(auth.Viewer)
+	s := newSite(t, rbac.None)
+	b := s.browser(rbac.Viewer)
 	b.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	for next, want := range map[string]string{
 		"/jobs?cursor=a%2Fb": "/jobs?cursor=a%2Fb", "https://other.invalid/": "/", "//other.invalid": "/", `/\other.invalid`: "/", "/\t/other.invalid": "/", "javascript:1": "/", "": "/",
@@ -264,33 +264,33 @@ func TestALoginLeadsNowhereElse(t *testing.T) {
 	}
 	for origin, secure := range map[string]bool{"http://sluice.invalid": false, "https://sluice.invalid": true} { // of a proxy
 		b.http.Jar = nil
-		c := b.post("/login", url.Values{"token": {s.secrets[auth.Viewer]}}, "Origin", origin, "Sec-Fetch-Site", "same-origin").Cookies()[0]
-		if !c.HttpOnly || c.SameSite != http.SameSiteLaxMode || c.Secure != secure || c.MaxAge < 11*3600 || strings.Contains(c.Value, s.secrets[auth.Viewer]) {
+		c := b.post("/login", url.Values{"token": {s.secrets[rbac.Viewer]}}, "Origin", origin, "Sec-Fetch-Site", "same-origin").Cookies()[0]
+		if !c.HttpOnly || c.SameSite != http.SameSiteLaxMode || c.Secure != secure || c.MaxAge < 11*3600 || strings.Contains(c.Value, s.secrets[rbac.Viewer]) {
 			t.Errorf("at %s: %s", origin, c)
 		}
 	}
 }
 
 func TestWhatEverybodyMayNeedsNoLogin(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	path := s.quarantine("no telemetry")
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	b.get(path).has(http.StatusOK, ">Log in</a>", "!Replay")
 	b.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "Unknown token")
-	b = s.browser(auth.Operator)
+	b = s.browser(rbac.Operator)
 	b.get(path).has(http.StatusOK, "Replay")
 	must(t, s.tokens.Set(nil))
 	b.get(path).has(http.StatusOK, ">Log in</a>", "!Replay")
 
-	open := newSite(t, auth.Admin).browser(auth.None)
+	open := newSite(t, rbac.Admin).browser(rbac.None)
 	open.get("/shards").has(http.StatusOK, `href="/audit"`, "!Log in")
 	open.post("/login", url.Values{"token": {"sluice_x"}}).has(http.StatusUnauthorized, "continue without one")
 }
 
 func TestOtherSitesPostNothing(t *testing.T) {
-	s := newSite(t, auth.Admin)
+	s := newSite(t, rbac.Admin)
 	path := s.quarantine("no telemetry")
-	b := s.browser(auth.Operator)
+	b := s.browser(rbac.Operator)
 	for _, header := range [][]string{{"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "http://other.invalid"}, {"Origin", "null"}} {
 		for _, to := range []string{path, "/login", "/logout"} {
 			b.post(to, url.Values{"do": {"drop"}}, header...).has(http.StatusForbidden, "origin request rejected")
@@ -306,7 +306,7 @@ func TestOtherSitesPostNothing(t *testing.T) {
 }
 
 func TestUnknownAddressesAreExplainedToBrowsersAndStayProblemsForPrograms(t *testing.T) {
-	b := newSite(t, auth.None).browser(auth.None)
+	b := newSite(t, rbac.None).browser(rbac.None)
 	b.get("/graphs/<b>", "Accept", asBrowser).has(0, "Page not found", `href="/quarantine"`, "/openapi.json", "!Did you mean", "!<b>")
 	b.get("/Job/x/", "Accept", asBrowser).has(0, `Did you mean <a href="/jobs/x">`)
 	b.get("/audit/x/y", "Accept", asBrowser).has(0, `Did you mean <a href="/audit">`)
@@ -337,7 +337,7 @@ func (s stalled) Quarantined(ctx context.Context, _ server.QuarantineQuery) ([]v
 
 func TestASlowPageSendsItsFrameAhead(t *testing.T) {
 	q := stalled{with: make(chan error)}
-	b := newSite(t, auth.Viewer, func(b *server.Backend) { b.Quarantine = q }).browser(auth.None)
+	b := newSite(t, rbac.Viewer, func(b *server.Backend) { b.Quarantine = q }).browser(rbac.None)
 	for want, err := range map[string]error{"No quarantined messages": nil, "data-retry>": &server.UnavailableError{Reason: "shard 3 has no leader"}, "left": errors.New("")} {
 		req, _ := http.NewRequest(http.MethodGet, b.url+"/quarantine", nil)
 		req.Header.Set("Accept", asBrowser)
@@ -359,7 +359,7 @@ func TestASlowPageSendsItsFrameAhead(t *testing.T) {
 }
 
 func TestFilesAreCompressedAndNotSentTwice(t *testing.T) {
-	b := newSite(t, auth.None).browser(auth.None)
+	b := newSite(t, rbac.None).browser(rbac.None)
 	r := b.get("/static/console.js").has(http.StatusOK, "import")
 	if !r.Uncompressed || !strings.HasPrefix(r.Header.Get("Content-Type"), "text/javascript") {
 		t.Errorf("compressed %v, %v", r.Uncompressed, r.Header)

@@ -9,16 +9,16 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server/dashboard"
 )
 
 func dashboardPages() []page {
 	return []page{
-		{pattern: "GET /dashboards", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
-		{pattern: "GET /dashboards/{name}", role: auth.Viewer, title: "Dashboards", handle: showDashboard},
-		{pattern: "POST /dashboards", role: auth.Operator, title: "Dashboards", handle: addToDashboards},
-		{pattern: "POST /dashboards/{name}", role: auth.Operator, title: "Dashboards", handle: changeDashboard},
+		{pattern: "GET /dashboards", role: rbac.Viewer, title: "Dashboards", handle: showDashboard},
+		{pattern: "GET /dashboards/{name}", role: rbac.Viewer, title: "Dashboards", handle: showDashboard},
+		{pattern: "POST /dashboards", role: rbac.Operator, title: "Dashboards", handle: addToDashboards},
+		{pattern: "POST /dashboards/{name}", role: rbac.Operator, title: "Dashboards", handle: changeDashboard},
 	}
 }
 
@@ -49,7 +49,7 @@ func showDashboard(v *visit) (answer, error) {
 	}
 	name := v.r.PathValue("name")
 	data := dashboardPage{All: all}
-	if v.r.URL.Query().Has("new") && v.May(auth.Operator) {
+	if v.r.URL.Query().Has("new") && v.May(rbac.Operator) {
 		data.Creating = true
 		return view{template: "dashboards", data: data}, nil
 	}

@@ -11,15 +11,15 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func deadLetterPages() []page {
 	return []page{
-		{pattern: "GET /deadletters", role: auth.Viewer, title: "Dead letters", section: "/quarantine", handle: listDeadLetters},
-		{pattern: "GET /deadletters/{id}", role: auth.Viewer, title: "Dead letter", section: "/quarantine", handle: showDeadLetter},
-		{pattern: "POST /deadletters/{id}", role: auth.Operator, title: "Dead letter", section: "/quarantine", handle: settleDeadLetter},
+		{pattern: "GET /deadletters", role: rbac.Viewer, title: "Dead letters", section: "/quarantine", handle: listDeadLetters},
+		{pattern: "GET /deadletters/{id}", role: rbac.Viewer, title: "Dead letter", section: "/quarantine", handle: showDeadLetter},
+		{pattern: "POST /deadletters/{id}", role: rbac.Operator, title: "Dead letter", section: "/quarantine", handle: settleDeadLetter},
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -22,18 +22,18 @@ const (
 
 func devicePages() []page {
 	return []page{
-		{pattern: "GET /devices", role: auth.Viewer, title: "Devices", handle: listDevices},
-		{pattern: "GET /device-count", role: auth.Viewer, handle: countDevices},
-		{pattern: "GET /devices/{id}", role: auth.Viewer, title: "Device", handle: showDevice},
-		{pattern: "GET /devices/{id}/series", role: auth.Viewer, handle: readSeries},
-		{pattern: "GET /devices/{id}/forecast", role: auth.Viewer, handle: readForecast},
-		{pattern: "GET /devices/{id}/readings", role: auth.Viewer, title: "Readings", handle: listReadings},
-		{pattern: "POST /devices/{id}/maintenance", role: auth.Operator, title: "Device", handle: maintainDevice},
-		{pattern: "POST /devices/{id}/attributes", role: auth.Operator, title: "Device", handle: setAttribute},
-		{pattern: "POST /devices/{id}/shadow", role: auth.Operator, title: "Device", handle: desireOfDevice},
-		{pattern: "POST /devices/{id}/commands", role: auth.Operator, title: "Device", handle: commandDevice},
-		{pattern: "POST /devices/{id}/commands/{command}/cancel", role: auth.Operator, title: "Device", handle: cancelCommand},
-		{pattern: "POST /devices/{id}/credentials/{credential}/revoke", role: auth.Operator, title: "Device", handle: revokeCredential},
+		{pattern: "GET /devices", role: rbac.Viewer, title: "Devices", handle: listDevices},
+		{pattern: "GET /device-count", role: rbac.Viewer, handle: countDevices},
+		{pattern: "GET /devices/{id}", role: rbac.Viewer, title: "Device", handle: showDevice},
+		{pattern: "GET /devices/{id}/series", role: rbac.Viewer, handle: readSeries},
+		{pattern: "GET /devices/{id}/forecast", role: rbac.Viewer, handle: readForecast},
+		{pattern: "GET /devices/{id}/readings", role: rbac.Viewer, title: "Readings", handle: listReadings},
+		{pattern: "POST /devices/{id}/maintenance", role: rbac.Operator, title: "Device", handle: maintainDevice},
+		{pattern: "POST /devices/{id}/attributes", role: rbac.Operator, title: "Device", handle: setAttribute},
+		{pattern: "POST /devices/{id}/shadow", role: rbac.Operator, title: "Device", handle: desireOfDevice},
+		{pattern: "POST /devices/{id}/commands", role: rbac.Operator, title: "Device", handle: commandDevice},
+		{pattern: "POST /devices/{id}/commands/{command}/cancel", role: rbac.Operator, title: "Device", handle: cancelCommand},
+		{pattern: "POST /devices/{id}/credentials/{credential}/revoke", role: rbac.Operator, title: "Device", handle: revokeCredential},
 	}
 }
 

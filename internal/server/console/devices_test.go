@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/internal/testing/apitest"
 	"github.com/sluice-iot/sluice/store"
@@ -33,11 +33,11 @@ func (h hampered) Device(ctx context.Context, id string) (v1.Device, error) {
 }
 
 func TestDevicePagesSayWhatTheClusterCannotDo(t *testing.T) {
-	s := newSite(t, auth.Viewer, func(b *server.Backend) { apitest.SetReader(b, hampered{b.Reader}) })
+	s := newSite(t, rbac.Viewer, func(b *server.Backend) { apitest.SetReader(b, hampered{b.Reader}) })
 	for _, id := range []string{"pump-1", "valve-1"} {
 		s.cluster.Insert(id, store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1})
 	}
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	b.get("/devices?q=ump").has(http.StatusOK, "matches only ids", "/devices/pump-1", "!valve-1")
 	b.get("/devices?q="+url.QueryEscape(`" or id like "`)).has(http.StatusOK, "No matching devices")
 	b.get("/devices/away").has(http.StatusOK, "Shard 3 has no leader", "Recent messages", "!Device not found")
@@ -45,21 +45,21 @@ func TestDevicePagesSayWhatTheClusterCannotDo(t *testing.T) {
 }
 
 func TestManySensorsAndDevicesMakeNoLargePage(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	for i := range 300 {
 		s.cluster.Insert("plant", store.Point{Time: 1e6, Received: 1e6, Sensor: fmt.Sprintf("s%03d", i)})
 		s.cluster.Insert(fmt.Sprintf("a-plant-%03d", i), store.Point{Time: 1e6, Received: 1e6, Sensor: "t"})
 	}
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	b.get("/devices/plant").has(http.StatusOK, "s099", "!s100", "Show all 300 sensors")
 	b.get("/devices/plant?sensors=all").has(http.StatusOK, "s299")
 	b.get("/devices?q=plant").has(http.StatusOK, "a-plant-049", "!a-plant-050")
 }
 
 func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	s.cluster.Insert("pump-1", store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1})
-	b := s.browser(auth.Operator)
+	b := s.browser(rbac.Operator)
 	b.get("/alerts?state=all").has(http.StatusOK, "No matching alerts")
 	for i, c := range []struct {
 		telemetry.Anomaly
@@ -87,7 +87,7 @@ func TestInboxShowsEveryKindOfAnomaly(t *testing.T) {
 	b.post("/alerts/0-1-2/normal", nil).has(http.StatusOK)
 	b.get("/alerts/0-1-2").has(http.StatusOK, "marked normal")
 	b.post("/devices/pump-1/maintenance", url.Values{"for": {"soon"}}).has(http.StatusBadRequest, "4h or 7d")
-	s.browser(auth.Viewer).post("/alerts/0-1-0/normal", nil).has(http.StatusForbidden)
+	s.browser(rbac.Viewer).post("/alerts/0-1-0/normal", nil).has(http.StatusForbidden)
 }
 
 func ruleAlert(detail string) telemetry.Anomaly {

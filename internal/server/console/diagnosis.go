@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 const diagnosisSummaryRoute = "/api/v1/diagnosis/summary"
@@ -16,8 +16,8 @@ const diagnosisSummaryRoute = "/api/v1/diagnosis/summary"
 func diagnosisPages() []page {
 	const title = "Missing data"
 	return []page{
-		{pattern: "GET /diagnosis", role: auth.Viewer, title: title, handle: showDiagnosis},
-		{pattern: "POST /diagnosis", role: auth.Operator, title: title, handle: addMapping},
+		{pattern: "GET /diagnosis", role: rbac.Viewer, title: title, handle: showDiagnosis},
+		{pattern: "POST /diagnosis", role: rbac.Operator, title: title, handle: addMapping},
 	}
 }
 

@@ -5,16 +5,16 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server/dashboard"
 )
 
 func explorePages() []page {
 	return []page{
-		{pattern: "GET /explore", role: auth.Viewer, title: "Explore", handle: explore},
-		{pattern: "GET /explore/lines", role: auth.Viewer, handle: readLines, timeout: panelTimeout + time.Second},
-		{pattern: "GET /explore/panel", role: auth.Viewer, title: "Panel", handle: showPanel, timeout: panelTimeout + time.Second},
-		{pattern: "GET /explore/download", role: auth.Viewer, title: "Download", download: true, handle: downloadPanel},
+		{pattern: "GET /explore", role: rbac.Viewer, title: "Explore", handle: explore},
+		{pattern: "GET /explore/lines", role: rbac.Viewer, handle: readLines, timeout: panelTimeout + time.Second},
+		{pattern: "GET /explore/panel", role: rbac.Viewer, title: "Panel", handle: showPanel, timeout: panelTimeout + time.Second},
+		{pattern: "GET /explore/download", role: rbac.Viewer, title: "Download", download: true, handle: downloadPanel},
 	}
 }
 
@@ -55,7 +55,7 @@ func readExplorer(v *visit) (e explorer) {
 			}
 		},
 		func() {
-			if e.Valid && v.May(auth.Operator) {
+			if e.Valid && v.May(rbac.Operator) {
 				e.Dashboards.take(v.api.Dashboards(v.ctx()))
 			}
 		})

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 func TestPanelSurvivesItsURL(t *testing.T) {
@@ -33,7 +33,7 @@ func TestPanelSurvivesItsURL(t *testing.T) {
 }
 
 func TestExploreNamesInvalidInputAndKeepsIt(t *testing.T) {
-	b := newSite(t, auth.Viewer).browser(auth.None)
+	b := newSite(t, rbac.Viewer).browser(rbac.None)
 	for query, want := range map[string][]string{
 		"sensor=t&from=yesterday":                {"not a valid time"},
 		"sensor=t&from=2026-02-01&to=2026-01-01": {"is not before its end", `value="2026-02-01T00:00:00"`},

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -69,7 +70,7 @@ type link struct {
 
 // Nodes are this page at each node, for those who may see the status.
 func (f *frame) Nodes() (out []link) {
-	if f.console.cfg.Nodes == nil || !f.May(auth.Viewer) {
+	if f.console.cfg.Nodes == nil || !f.May(rbac.Viewer) {
 		return nil
 	}
 	nodes := f.console.cfg.Nodes()

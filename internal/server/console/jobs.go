@@ -9,15 +9,15 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
-	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 func jobPages() []page {
 	return []page{
-		{pattern: "GET /jobs", role: auth.Viewer, title: "Jobs", handle: listJobs},
-		{pattern: "GET /jobs/{id}", role: auth.Viewer, title: "Job", handle: showJob},
-		{pattern: "POST /jobs/{id}", role: auth.Operator, title: "Job", handle: actOnJob},
+		{pattern: "GET /jobs", role: rbac.Viewer, title: "Jobs", handle: listJobs},
+		{pattern: "GET /jobs/{id}", role: rbac.Viewer, title: "Job", handle: showJob},
+		{pattern: "POST /jobs/{id}", role: rbac.Operator, title: "Job", handle: actOnJob},
 	}
 }
 

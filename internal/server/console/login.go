@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
 
@@ -17,18 +17,18 @@ const loginLasts = 12 * time.Hour
 
 func loginPages() []page {
 	return []page{
-		{pattern: "GET /login", role: auth.Anybody, title: "Log in", handle: showLogin},
-		{pattern: "POST /login", role: auth.Anybody, title: "Log in", handle: logIn},
-		{pattern: "GET /login/oidc", role: auth.Anybody, title: "Log in", handle: beginSignOn},
-		{pattern: "GET " + CallbackPath, role: auth.Anybody, title: "Log in", handle: finishSignOn},
-		{pattern: "POST /logout", role: auth.Anybody, title: "Log out", handle: logOut},
+		{pattern: "GET /login", role: rbac.Anybody, title: "Log in", handle: showLogin},
+		{pattern: "POST /login", role: rbac.Anybody, title: "Log in", handle: logIn},
+		{pattern: "GET /login/oidc", role: rbac.Anybody, title: "Log in", handle: beginSignOn},
+		{pattern: "GET " + CallbackPath, role: rbac.Anybody, title: "Log in", handle: finishSignOn},
+		{pattern: "POST /logout", role: rbac.Anybody, title: "Log out", handle: logOut},
 	}
 }
 
 type loginForm struct {
 	Next      string
 	Problem   string
-	Everybody auth.Role
+	Everybody rbac.Role
 	Readable  bool // the token would cross a network without TLS
 	SignOn    bool
 }
@@ -52,7 +52,7 @@ func (v *visit) loginFor(p *v1.Problem) answer {
 	case p.Status == http.StatusForbidden:
 	case v.loggedIn:
 		problem = "your session is no longer valid: " + problem
-	case v.r.Header.Get("Authorization") == "" && !v.May(auth.Viewer):
+	case v.r.Header.Get("Authorization") == "" && !v.May(rbac.Viewer):
 		problem = "" // the form says it
 	}
 	if v.r.Method == http.MethodPost {
@@ -84,10 +84,10 @@ func logIn(v *visit) (answer, error) {
 	}
 	shown := v.r.Clone(v.ctx())
 	shown.Header.Set("Authorization", "Bearer "+token)
-	if who := v.console.api.Who(shown); who.Name == "" || !who.Role.May(auth.Viewer) {
-		need := auth.Viewer
+	if who := v.console.api.Who(shown); who.Name == "" || !who.Role.May(rbac.Viewer) {
+		need := rbac.Viewer
 		if v.everybody.May(need) {
-			need = auth.Admin // the guard says what is wrong with a token only where one is needed
+			need = rbac.Admin // the guard says what is wrong with a token only where one is needed
 		}
 		err := v.refusal(shown, need)
 		if err == nil {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // menuGroup is a top-level tab, which leads to its first entry.
@@ -96,11 +96,11 @@ func (f *frame) inScope(path string) bool {
 var teamEntries = []string{"/devices", "/dashboards", "/explore", "/quarantine", "/alerts", "/rules", "/notifications"}
 
 // MayChangeShared reports whether the visitor may change things that belong to no device group, such as dashboards.
-func (v *visit) MayChangeShared() bool { return v.May(auth.Operator) && !v.Limited() }
+func (v *visit) MayChangeShared() bool { return v.May(rbac.Operator) && !v.Limited() }
 
 // MayManage reports whether the visitor may change attributes, rules and silences, at least within some groups.
 func (v *visit) MayManage() bool {
-	return v.May(auth.Operator) && (!v.Limited() || v.who.Scope.Manages())
+	return v.May(rbac.Operator) && (!v.Limited() || v.who.Scope.Manages())
 }
 
 // Limited reports whether the visitor sees only some device groups.

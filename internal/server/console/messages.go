@@ -8,7 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // messagesShown keeps the page small, because it is requested every two seconds.
@@ -17,8 +17,8 @@ const messagesShown = 50
 // The roles are the least with which a token can be granted the actions. The API decides.
 func messagePages() []page {
 	return []page{
-		{pattern: "GET /messages", role: auth.Viewer, title: "Messages", handle: showMessages},
-		{pattern: "POST /messages", role: auth.Operator, title: "Messages", handle: publishMessage},
+		{pattern: "GET /messages", role: rbac.Viewer, title: "Messages", handle: showMessages},
+		{pattern: "POST /messages", role: rbac.Operator, title: "Messages", handle: publishMessage},
 	}
 }
 
@@ -36,13 +36,13 @@ type messagesPage struct {
 func (*messagesPage) Shown() int { return messagesShown }
 
 // MayWatch reports whether the visitor may see raw messages.
-func (v *visit) MayWatch() bool { return v.granted(auth.PermitWatch) }
+func (v *visit) MayWatch() bool { return v.granted(rbac.PermitWatch) }
 
 // MayPublish reports whether the visitor may publish on any topic.
-func (v *visit) MayPublish() bool { return v.granted(auth.PermitPublish) }
+func (v *visit) MayPublish() bool { return v.granted(rbac.PermitPublish) }
 
-func (v *visit) granted(p auth.Permission) bool {
-	return v.who.Scope.Grants(p) || v.who.Scope == nil && v.May(auth.Admin)
+func (v *visit) granted(p rbac.Permission) bool {
+	return v.who.Scope.Grants(p) || v.who.Scope == nil && v.May(rbac.Admin)
 }
 
 func showMessages(v *visit) (answer, error) {

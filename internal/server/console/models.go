@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly/scoring"
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/shard/device/filter"
 )
 
@@ -24,8 +24,8 @@ const (
 
 func modelPages() []page {
 	return []page{
-		{pattern: "GET /models", role: auth.Viewer, title: "Models", handle: listModels},
-		{pattern: "GET /models/{name}", role: auth.Viewer, title: "Model", handle: showModel},
+		{pattern: "GET /models", role: rbac.Viewer, title: "Models", handle: listModels},
+		{pattern: "GET /models/{name}", role: rbac.Viewer, title: "Model", handle: showModel},
 	}
 }
 

@@ -5,18 +5,18 @@ import (
 	"strings"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 func notificationPages() []page {
 	const title = "Notifications"
 	return []page{
-		{pattern: "GET /notifications", role: auth.Viewer, title: title, handle: showNotifications},
-		{pattern: "GET /notifications/receivers", role: auth.Admin, title: "Receiver", handle: showReceiverForm},
-		{pattern: "POST /notifications/receivers", role: auth.Admin, title: "Receiver", handle: saveReceiver},
-		{pattern: "POST /notifications/receivers/{name}/test", role: auth.Operator, title: title, handle: testReceiver},
-		{pattern: "POST /notifications/silences", role: auth.Operator, title: title, handle: addSilence},
-		{pattern: "POST /notifications/silences/{id}/end", role: auth.Operator, title: title, handle: endSilence},
+		{pattern: "GET /notifications", role: rbac.Viewer, title: title, handle: showNotifications},
+		{pattern: "GET /notifications/receivers", role: rbac.Admin, title: "Receiver", handle: showReceiverForm},
+		{pattern: "POST /notifications/receivers", role: rbac.Admin, title: "Receiver", handle: saveReceiver},
+		{pattern: "POST /notifications/receivers/{name}/test", role: rbac.Operator, title: title, handle: testReceiver},
+		{pattern: "POST /notifications/silences", role: rbac.Operator, title: title, handle: addSilence},
+		{pattern: "POST /notifications/silences/{id}/end", role: rbac.Operator, title: title, handle: endSilence},
 	}
 }
 

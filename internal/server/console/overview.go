@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -25,8 +25,8 @@ const (
 
 func overviewPages() []page {
 	return []page{
-		{pattern: "GET /{$}", role: auth.Viewer, title: "Overview", handle: showOverview},
-		{pattern: "GET /shards", role: auth.Viewer, title: "Shards", handle: showShards},
+		{pattern: "GET /{$}", role: rbac.Viewer, title: "Overview", handle: showOverview},
+		{pattern: "GET /shards", role: rbac.Viewer, title: "Shards", handle: showShards},
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // pages lists them all.
@@ -38,7 +38,7 @@ func pages() []page {
 // page is an address of the console.
 type page struct {
 	pattern string    // of http.ServeMux, with its method
-	role    auth.Role // without it a visitor sees the login
+	role    rbac.Role // without it a visitor sees the login
 	title   string    // "" for data that a script asks for
 	section string    // path of the entry of the navigation that it belongs to, if not its own first segment
 	handle  func(*visit) (answer, error)
@@ -64,7 +64,7 @@ func (c *Console) add(p page) {
 }
 
 // unknownPage says what there is in place of an address that does not exist.
-var unknownPage = page{role: auth.Anybody, title: "Page not found", handle: func(v *visit) (answer, error) {
+var unknownPage = page{role: rbac.Anybody, title: "Page not found", handle: func(v *visit) (answer, error) {
 	data := struct {
 		Path, Meant string
 		Pages       []link

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/audit"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
@@ -52,7 +52,7 @@ type withStatus struct {
 func (c withStatus) Status(context.Context) (v1.Status, error) { return c.status, nil }
 
 func siteWith(t *testing.T, status v1.Status) *browser {
-	return newSite(t, auth.Viewer, func(b *server.Backend) { b.Cluster = withStatus{b.Cluster, status} }).browser(auth.None)
+	return newSite(t, rbac.Viewer, func(b *server.Backend) { b.Cluster = withStatus{b.Cluster, status} }).browser(rbac.None)
 }
 
 func TestOverviewOfALargeClusterInTroubleIsSmallAndSaysWhatToDo(t *testing.T) {
@@ -93,9 +93,9 @@ func TestRemedyFollowsTheCodeAndNotTheText(t *testing.T) {
 }
 
 func TestAMessageThatIsNotReplayedStaysWithWhatWasTyped(t *testing.T) {
-	s := newSite(t, auth.Operator)
+	s := newSite(t, rbac.Operator)
 	path := s.quarantine("</textarea><script>\x1b[2J\xff")
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	b.get(path).has(http.StatusOK, `&lt;/textarea&gt;&lt;script&gt;\u001b[2J\xff`, "1b 5b 32 4a ff", "!<script>")
 	b.post(path, url.Values{"do": {"correct"}, "payload": {" \r\n"}}).has(http.StatusBadRequest, "is empty")
 	b.post(path, url.Values{"do": {"correct"}, "payload": {"second try"}}).has(http.StatusUnprocessableEntity, "rejected again", "\nsecond try</textarea>")
@@ -113,7 +113,7 @@ type auditLog struct {
 	cutAt   int
 }
 
-func (l auditLog) AuditLines(_ context.Context, s chain.Selection, each func([]byte) error) error {
+func (l auditLog) AuditLines(_ context.Context, s auditlog.Selection, each func([]byte) error) error {
 	for i, r := range l.records {
 		if l.cutAt > 0 && i == l.cutAt {
 			return v1.ErrUnavailable
@@ -138,7 +138,7 @@ func TestAuditPagesHaveEachRecordOnceTheNewestFirst(t *testing.T) {
 		log.records = append(log.records, audit.Record{Chain: &audit.Link{Seq: uint64(i + 1)}, Time: now.Add(-age).Format("2006-01-02T15:04:05.000000Z"), Target: want[i]})
 	}
 	slices.Reverse(want)
-	b := newSite(t, auth.Admin, func(b *server.Backend) { b.AuditLog = log }).browser(auth.None)
+	b := newSite(t, rbac.Admin, func(b *server.Backend) { b.AuditLog = log }).browser(rbac.None)
 	var got []string
 	for next := []string{"", "/audit"}; next != nil; {
 		page := b.get(html.UnescapeString(next[1])).has(http.StatusOK).body
@@ -155,7 +155,7 @@ func TestAuditPagesHaveEachRecordOnceTheNewestFirst(t *testing.T) {
 		log.records[i].Time = log.records[399].Time
 	}
 	log.cutAt = 390 // when the answer has begun
-	newSite(t, auth.Admin, func(b *server.Backend) { b.AuditLog = log }).browser(auth.None).get("/audit").has(http.StatusInternalServerError, "was truncated", "!target-")
+	newSite(t, rbac.Admin, func(b *server.Backend) { b.AuditLog = log }).browser(rbac.None).get("/audit").has(http.StatusInternalServerError, "was truncated", "!target-")
 }
 
 // stagedJobs are all at their first stage of two.
@@ -186,7 +186,7 @@ func (heldRollouts) Get(context.Context, string) (r rolloutspec.Rollout, _ error
 
 func TestAJobIsAdvancedUnlessARolloutDrivesIt(t *testing.T) {
 	staged := stagedJobs{advanced: make(chan int, 1)}
-	b := newSite(t, auth.Operator, func(b *server.Backend) { b.Jobs, b.Rollouts = staged, heldRollouts{} }).browser(auth.None)
+	b := newSite(t, rbac.Operator, func(b *server.Backend) { b.Jobs, b.Rollouts = staged, heldRollouts{} }).browser(rbac.None)
 	b.get("/jobs/firmware").has(http.StatusOK, "x1 2.0 manages this job and is held", "1 of 20 devices", "!Next stage")
 	b.get("/jobs/other").has(http.StatusOK, "1 of 2, then all devices", `name="to" value="1"`)
 	b.post("/jobs/other", url.Values{"do": {"advance"}, "to": {"1"}}).has(http.StatusOK, "advanced to the next stage")

@@ -10,16 +10,16 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/store"
 )
 
 func TestValuesHaveTheColourOfTheirThresholdAndLinkToTheirDevice(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	for device, value := range map[string]float64{"cold": -40, "fine": -20, "mild": -12, "warm": 3} {
 		s.cluster.Insert(device, store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: value})
 	}
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	for _, kind := range []string{"type=value", "type=table", "type=table&agg=max&top=10&from=1970-01-01&to=1970-01-02"} {
 		b.get("/explore/panel?sensor=t&warning_below=-30&warning_above=-15&critical_above=0&"+kind).has(http.StatusOK,
 			`"warn" title="warning: below -30">-40<`, `"ok">-20<`, `"warn" title="warning: above -15">-12<`, `"bad" title="critical: above 0">3<`,
@@ -29,9 +29,9 @@ func TestValuesHaveTheColourOfTheirThresholdAndLinkToTheirDevice(t *testing.T) {
 }
 
 func TestLinesMoveToTheRightAxisWithTheirUnit(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	s.cluster.Insert("d", store.Point{Time: 1e6, Received: 1e6, Sensor: "h", Value: 50}, store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 20})
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	const path = "/explore/lines?sensor=t&sensor=h&from=1970-01-01&to=1970-01-02&unit=C&right_unit=rh&critical_above=30&right_axis="
 	for _, name := range []string{"h", "d+h"} {
 		b.get(path+name).has(http.StatusOK, `50]],"unit":"rh","right":true}`, `20]],"unit":"C"}`, `"value":30,"critical":true`, "!No series is on")
@@ -50,9 +50,9 @@ func TestAutomaticBarsBeginAtLocalMidnight(t *testing.T) {
 }
 
 func TestDatesApplyToThePlotAndTimelineOfADevice(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	s.cluster.Insert("d", store.Point{Time: 1e6, Received: 1e6, Sensor: "t", Value: 1}, store.Point{Time: 200_000e6, Received: 1e6, Sensor: "t", Value: 47})
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	const day = "/devices/d?period=1h&from=1970-01-01&to=1970-01-02"
 	b.get(day).has(http.StatusOK, `chosen&#34;:{&#34;from&#34;:0,&#34;to&#34;:86400000,&#34;fixed&#34;:true}`, `value="1970-01-02T00:00:00"`)
 	b.get(day+"&view=timeline").has(http.StatusOK, `data-to="1970-01-02T00:00:00.000000Z"`, `title="1"`, `!title="47"`)

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 // rowsMax are on one page of a list.
@@ -18,9 +18,9 @@ const rowsMax = 50
 func quarantinePages() []page {
 	const title = "Rejected data"
 	return []page{
-		{pattern: "GET /quarantine", role: auth.Viewer, title: title, handle: listQuarantine},
-		{pattern: "GET /quarantine/{id}", role: auth.Viewer, title: "Quarantined message", handle: showQuarantined},
-		{pattern: "POST /quarantine/{id}", role: auth.Operator, title: "Quarantined message", handle: settleQuarantined},
+		{pattern: "GET /quarantine", role: rbac.Viewer, title: title, handle: listQuarantine},
+		{pattern: "GET /quarantine/{id}", role: rbac.Viewer, title: "Quarantined message", handle: showQuarantined},
+		{pattern: "POST /quarantine/{id}", role: rbac.Operator, title: "Quarantined message", handle: settleQuarantined},
 	}
 }
 

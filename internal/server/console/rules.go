@@ -14,7 +14,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
 )
 
@@ -24,11 +24,11 @@ var backtestPeriods = []string{"1h", "24h", "7d", "30d"}
 
 func rulePages() []page {
 	return []page{
-		{pattern: "GET /rules", role: auth.Viewer, title: "Rules", handle: listRules},
-		{pattern: "GET /rules/edit", role: auth.Viewer, title: "Rule", handle: editRule},
-		{pattern: "GET /rules/unevaluated", role: auth.Viewer, title: "Rule", handle: listUnevaluated},
-		{pattern: "POST /rules/edit", role: auth.Operator, title: "Rule", handle: saveRule},
-		{pattern: "POST /rules/delete", role: auth.Operator, title: "Rules", handle: deleteRule},
+		{pattern: "GET /rules", role: rbac.Viewer, title: "Rules", handle: listRules},
+		{pattern: "GET /rules/edit", role: rbac.Viewer, title: "Rule", handle: editRule},
+		{pattern: "GET /rules/unevaluated", role: rbac.Viewer, title: "Rule", handle: listUnevaluated},
+		{pattern: "POST /rules/edit", role: rbac.Operator, title: "Rule", handle: saveRule},
+		{pattern: "POST /rules/delete", role: rbac.Operator, title: "Rules", handle: deleteRule},
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -17,7 +17,7 @@ const (
 )
 
 func searchPages() []page {
-	return []page{{pattern: "GET /search", role: auth.Viewer, title: "Search", handle: searchAll}}
+	return []page{{pattern: "GET /search", role: rbac.Viewer, title: "Search", handle: searchAll}}
 }
 
 // found is the result of a search among one type of things.

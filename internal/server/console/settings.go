@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 const (
@@ -20,9 +20,9 @@ const (
 
 func settingPages() []page {
 	return []page{
-		{pattern: "GET /settings", role: auth.Viewer, title: "Settings", handle: listSettings},
-		{pattern: "GET /settings/edit", role: auth.Viewer, title: "Setting", handle: editSetting},
-		{pattern: "POST /settings/edit", role: auth.Operator, title: "Setting", handle: changeSetting, timeout: 2 * visitMax}, // a review and a change
+		{pattern: "GET /settings", role: rbac.Viewer, title: "Settings", handle: listSettings},
+		{pattern: "GET /settings/edit", role: rbac.Viewer, title: "Setting", handle: editSetting},
+		{pattern: "POST /settings/edit", role: rbac.Operator, title: "Setting", handle: changeSetting, timeout: 2 * visitMax}, // a review and a change
 	}
 }
 

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 func sitePages() []page {
 	return []page{
-		{pattern: "GET /gateways", role: auth.Viewer, title: "Gateways", handle: listSites},
-		{pattern: "GET /gateways/{id}", role: auth.Viewer, title: "Gateway", handle: showSite},
+		{pattern: "GET /gateways", role: rbac.Viewer, title: "Gateways", handle: listSites},
+		{pattern: "GET /gateways/{id}", role: rbac.Viewer, title: "Gateway", handle: showSite},
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/server"
 )
 
@@ -24,7 +24,7 @@ func TestSitesInTroubleComeFirstAndTheirTextIsEscaped(t *testing.T) {
 		ID: "b", State: v1.SiteOffline, Backlog: 12345, Version: "<i>", LastContact: 1e15, Alerts: []string{"site_offline"},
 		Problems: []string{"<b>modbus"}, Losses: []v1.SiteLoss{{Reason: "dropped", Messages: 4321, Detail: "<u>"}},
 	}}
-	b := newSite(t, auth.Viewer, func(b *server.Backend) { b.Sites = fixedSites{list: list} }).browser(auth.None)
+	b := newSite(t, rbac.Viewer, func(b *server.Backend) { b.Sites = fixedSites{list: list} }).browser(rbac.None)
 	if page := b.get("/gateways").has(http.StatusOK, "12,345", "&lt;i&gt;").body; strings.Index(page, "/gateways/b") > strings.Index(page, "/gateways/a") {
 		t.Error("the site with an alert is not listed first")
 	}

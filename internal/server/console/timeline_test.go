@@ -5,18 +5,18 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/testing/apitest"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestDevicePageShowsStates(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	s.cluster.InsertSeries("d", "hvac", 1e15, false, "<b>heat", apitest.Bad(-999), false, "cool")
 	s.cluster.InsertSeries("d", "off again", 1e15, "dry", "", false)
 	s.cluster.InsertSeries("d", "t", 1e15, 20.0)
 	s.cluster.InsertSeries("d", "broken", 1e15, apitest.Bad(-200))
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	b.get("/devices/d").has(http.StatusOK, ">cool</td>", "&lt;b&gt;heat", "!<b>heat", "bad quality", "2 s (40 %), 2 times", "M0.0 0h200.0v1H0.0zM600.0 0h200.0", "!data-plot")
 	b.get("/devices/d?sensor=off+again&period=1h").has(http.StatusOK, ">dry<", ">(empty)<", ">off<")
 	b.get("/devices/d?sensor=t").has(http.StatusOK, "data-plot", "!lanes", "!>-200<")
@@ -25,13 +25,13 @@ func TestDevicePageShowsStates(t *testing.T) {
 }
 
 func TestTimelineOfManyStatesStaysSmall(t *testing.T) {
-	s := newSite(t, auth.Viewer)
+	s := newSite(t, rbac.Viewer)
 	var values []any
 	for i := range intervalsPlotted/2 + 1 {
 		values = append(values, float64(i), fmt.Sprint("state ", i%50))
 	}
 	s.cluster.InsertSeries("d", "s", 1e15, append(values, "last")...)
-	b := s.browser(auth.None)
+	b := s.browser(rbac.None)
 	r := b.get("/devices/d?period=6h").has(http.StatusOK, ">numbers<", "38 more states", "from=2001-09-09T04%3A33%3A20", `!title="last"`)
 	if len(r.body) > 100<<10 {
 		t.Errorf("the page has %d bytes", len(r.body))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 )
@@ -37,7 +38,7 @@ type visit struct {
 	refresh bool           // only what is live will be used
 
 	who       auth.Principal // without a name unless something that counts was shown
-	everybody auth.Role
+	everybody rbac.Role
 	loggedIn  bool   // there is the cookie of a login, whatever its token is worth by now
 	notice    string // what the request before has left to be said
 	out       *output
@@ -95,7 +96,7 @@ func (v *visit) answer() (answer, error) {
 	}
 	if v.r.Method == http.MethodPost {
 		most := int64(formBytesMax)
-		if v.page.role == auth.Anybody {
+		if v.page.role == rbac.Anybody {
 			most = openFormBytesMax
 		}
 		v.r.Body = http.MaxBytesReader(v.out.w, v.r.Body, most)
@@ -105,14 +106,14 @@ func (v *visit) answer() (answer, error) {
 			return nil, failure(http.StatusBadRequest, "nothing was done: invalid form (%v); go back and resubmit it", err)
 		}
 	}
-	if v.page.role != auth.Anybody { // a login sets cookies, so its response must not begin early
+	if v.page.role != rbac.Anybody { // a login sets cookies, so its response must not begin early
 		defer v.showProgress()()
 	}
 	return v.page.handle(v)
 }
 
 // refusal says why a request lacks a role. To open a page without having logged in is no offence for the audit log.
-func (v *visit) refusal(r *http.Request, need auth.Role) error {
+func (v *visit) refusal(r *http.Request, need rbac.Role) error {
 	if r.Header.Get("Authorization") == "" && v.who.Name == "" {
 		return failure(http.StatusUnauthorized, "this requires the role %s: log in", need)
 	}
@@ -123,7 +124,7 @@ func (v *visit) refusal(r *http.Request, need auth.Role) error {
 }
 
 // May reports whether the visitor has a role.
-func (v *visit) May(need auth.Role) bool { return v.who.Role.May(need) || v.everybody.May(need) }
+func (v *visit) May(need rbac.Role) bool { return v.who.Role.May(need) || v.everybody.May(need) }
 
 func (v *visit) ctx() context.Context { return v.r.Context() }
 

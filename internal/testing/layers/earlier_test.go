@@ -122,7 +122,7 @@ func unconfinedIn(t *testing.T, tree fs.FS, name string, levels []string) (found
 			case "internal/lib/feature":
 				allowed = replays || format[node] || !slices.Contains(levels, ident)
 			case "internal/lib/meaning":
-				allowed = replays || path.Dir(name) == "internal/control/conversion"
+				allowed = replays || path.Dir(name) == "internal/features/alerts/conversion"
 			case "anomaly":
 				allowed = earlier || strings.HasPrefix(name, "bench/") || !slices.Contains(earlierDetectors, ident)
 			}
@@ -167,15 +167,15 @@ func TestUnconfinedReplayIsReported(t *testing.T) {
 	}
 	const all = "var a = f.Old; var b meaning.Set; var c anomaly.State"
 	got := unconfined(t, fstest.MapFS{
-		"internal/lib/feature/earlier.go":  file("const Old = 3"),
-		"api/earlier.go":                   file(all),
-		"bench/nab/report.go":              file("var c anomaly.State"),
-		"shard/device/jobs/earlierlevels.go":     file(all),
-		"shard/device/jobs/request.go":           file("func r() { l := f.Old; if l < f.Version13 { device.Request(1, l) }; device.Request(1, f.Old) }"),
-		"shard/device/jobs/state.go":             file(all + "; var d = f.Minimum; var e anomaly.Series"),
-		"shard/device/jobs/state_test.go":        file(all),
-		"internal/control/conversion/c.go": file("var b meaning.Set"),
-		"shard/query/earlier.go":           file("var a = f.Old"),
+		"internal/lib/feature/earlier.go":          file("const Old = 3"),
+		"api/earlier.go":                           file(all),
+		"bench/nab/report.go":                      file("var c anomaly.State"),
+		"shard/device/jobs/earlierlevels.go":       file(all),
+		"shard/device/jobs/request.go":             file("func r() { l := f.Old; if l < f.Version13 { device.Request(1, l) }; device.Request(1, f.Old) }"),
+		"shard/device/jobs/state.go":               file(all + "; var d = f.Minimum; var e anomaly.Series"),
+		"shard/device/jobs/state_test.go":          file(all),
+		"internal/features/alerts/conversion/c.go": file("var b meaning.Set"),
+		"shard/query/earlier.go":                   file("var a = f.Old"),
 	})
 	want := []string{
 		"api/earlier.go:1: feature.Old",

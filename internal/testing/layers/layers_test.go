@@ -108,13 +108,14 @@ func (g graph) dependencies(pkg string) map[string]string {
 	return chains
 }
 
-// pending lists the directories that may still import from higher layers.
-var pending = strings.Fields("api shard internal/control internal/features/backup/host internal/testing/testcluster")
+// hostedState matches the one exception: a shard constructs the replicated state of features.
+var hostedState = regexp.MustCompile(`^shard(/machine|/query|/route)? imports internal/features/` +
+	`(\w+/state\S*|alerts/(alertlog|history|rules)|apply/ownership|hold) `)
 
 // The layers are totally ordered, so they cannot form a cycle.
 func TestImportsFollowLayers(t *testing.T) {
 	for _, violation := range readGraph(t).violations(readLayers(t)) {
-		if index(pending, strings.Fields(violation)[0]) < 0 {
+		if !hostedState.MatchString(violation) {
 			t.Error(violation + ": see docs/design.md#layers")
 		}
 	}
@@ -133,9 +134,14 @@ func TestViolationsAreReported(t *testing.T) {
 
 func TestClientImportsNoServerCode(t *testing.T) {
 	// Adding to this list makes every program that uses the client larger.
-	modules := strings.Fields(`github.com/cespare/xxhash github.com/danielgtaylor/huma github.com/google/btree
-		github.com/klauspost/compress github.com/netresearch/go-cron`)
-	for imported, chain := range readGraph(t).dependencies("api/client") {
+	modules := strings.Fields(`github.com/cespare/xxhash github.com/danielgtaylor/huma github.com/klauspost/compress`)
+	g := readGraph(t)
+	for _, imported := range g["api/client"] {
+		if !external(imported) && !slices.Contains([]string{"api/v1", "internal/lib/retry", "internal/lib/tcp"}, imported) {
+			t.Errorf("api/client imports %s: declare the type in api/v1", imported)
+		}
+	}
+	for imported, chain := range g.dependencies("api/client") {
 		if external(imported) && index(modules, imported) < 0 {
 			t.Errorf("new dependency: %s", chain)
 		}

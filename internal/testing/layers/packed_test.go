@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// packedBaseline is release 1.0.0. Its lines are exempt until they change.
-const packedBaseline = "6e5ed1a0"
+// packedBaseline is the commit that moved the packages. Its lines are exempt until they change.
+const packedBaseline = "c750a5f4"
 
 // packedLines returns the lines that assign three or more separate values, or that count in the header of an if statement.
 func packedLines(t *testing.T, name string, source any) (lines []int) {

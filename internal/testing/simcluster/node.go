@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/internal/node"
@@ -83,7 +83,7 @@ func (n *Node) configure(cfg *node.Config, dir string) {
 	}
 	cfg.MQTT.Listen = n.host + ":1883"
 	cfg.HTTP.Listen = n.host + ":8080"
-	cfg.HTTP.Auth.Anonymous = auth.Admin
+	cfg.HTTP.Auth.Anonymous = rbac.Admin
 	cfg.Flush.Interval = 2 * time.Second
 	cfg.WAL.SegmentMiB = 1
 	cfg.WAL.SnapshotKiB = 48

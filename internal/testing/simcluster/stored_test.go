@@ -10,8 +10,8 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/testing/simcluster"
 	"github.com/sluice-iot/sluice/shard/device/credentials"
@@ -118,8 +118,8 @@ func TestManagersSuspendOnlyTheirOwnDevices(t *testing.T) {
 			if err := errors.Join(own, other, retired); err != nil {
 				return err
 			}
-			scope := &auth.Scope{Groups: []string{"north", "south"}, Manage: []string{"north"}}
-			token, err = cl.CreateToken(ctx, v1.TokenRequest{Name: "team", Role: auth.Operator, Expires: "1d", Scope: scope})
+			scope := &rbac.Scope{Groups: []string{"north", "south"}, Manage: []string{"north"}}
+			token, err = cl.CreateToken(ctx, v1.TokenRequest{Name: "team", Role: rbac.Operator, Expires: "1d", Scope: scope})
 			return err
 		})
 		for _, step := range []struct {

@@ -12,7 +12,7 @@
 // It owns nothing. A Set in a request or snapshot is the count of its ids and each of them, the same of its groups, and the expression;
 // package internal/lib/wire has the encodings.
 //
-//	m, err := set.For(shard, shards).Compile(at.Now)
+//	m, err := targets.Compile(set.For(shard, shards), at.Now)
 //	for c := targets.Cursor(0); c != targets.Done; {
 //		c = fleet.Walk(m, c, func(id string) { ... })
 //	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -19,7 +20,7 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 	for i := range many {
 		many[i] = fmt.Sprint("d", i)
 	}
-	for want, s := range map[string]Set{
+	for want, s := range map[string]targetspec.Set{
 		"none specified":     {},
 		"invalid device id":  {IDs: []string{"a/b"}},
 		"invalid group name": {Groups: []string{"a,b"}},
@@ -27,18 +28,18 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		"at most 100000":     {IDs: many},
 		"at most 64":         {Groups: many[:GroupsMax+1]},
 	} {
-		if err := s.Check(); !errors.Is(err, device.ErrInvalid) || !strings.Contains(err.Error(), want) {
+		if err := Check(&s); !errors.Is(err, device.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	s := Set{IDs: []string{"b", "a", "b"}}
-	if err := s.Check(); err != nil || !slices.Equal(s.IDs, []string{"a", "b"}) {
+	s := targetspec.Set{IDs: []string{"b", "a", "b"}}
+	if err := Check(&s); err != nil || !slices.Equal(s.IDs, []string{"a", "b"}) {
 		t.Errorf("ids are %v: %v", s.IDs, err)
 	}
 }
 
 func TestTargetsOfAWSAreRead(t *testing.T) {
-	var s Set
+	var s targetspec.Set
 	for _, target := range []string{"arn:aws:iot:eu-west-1:123:thing/aa:bb:cc", "arn:aws-cn:iot:cn-north-1:1:thinggroup/lamps", "thing/a:b:c:d:e:f"} {
 		if err := s.Add(target); err != nil {
 			t.Error(err)
@@ -55,7 +56,7 @@ func TestTargetsOfAWSAreRead(t *testing.T) {
 }
 
 func TestEachShardGetsItsOwnIDs(t *testing.T) {
-	s, total := Set{IDs: strings.Split("a b c d e f g h", " "), Groups: []string{"g"}}, 0
+	s, total := targetspec.Set{IDs: strings.Split("a b c d e f g h", " "), Groups: []string{"g"}}, 0
 	for id, part := range s.Split(3) {
 		if total += len(part.IDs); !reflect.DeepEqual(part, s.For(telemetry.ShardID(id), 3)) || len(part.Groups) != 1 {
 			t.Errorf("shard %d gets %v", id, part)
@@ -68,15 +69,15 @@ func TestEachShardGetsItsOwnIDs(t *testing.T) {
 
 func TestDamagedSetIsRefusedOrReadsBackAlike(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	good := Set{IDs: []string{"a", "b"}, Groups: []string{"g"}, Where: `group = "x" and battery_days < 3 or state = "made"`}
-	if got := Read(wire.NewReader(good.Append(nil))); !reflect.DeepEqual(got, good) {
+	good := targetspec.Set{IDs: []string{"a", "b"}, Groups: []string{"g"}, Where: `group = "x" and battery_days < 3 or state = "made"`}
+	if got := targetspec.Read(wire.NewReader(good.Append(nil))); !reflect.DeepEqual(got, good) {
 		t.Fatalf("read %+v", got)
 	}
 	for range 5000 {
 		b := good.Append(nil)
 		b[rnd.IntN(len(b))] = byte(rnd.Uint32())
 		r := wire.NewReader(b[:len(b)-rnd.IntN(2)])
-		if s := Read(r); r.Err() == nil && s.Check() == nil && !reflect.DeepEqual(Read(wire.NewReader(s.Append(nil))), s) {
+		if s := targetspec.Read(r); r.Err() == nil && Check(&s) == nil && !reflect.DeepEqual(targetspec.Read(wire.NewReader(s.Append(nil))), s) {
 			t.Fatalf("%q does not read back", b)
 		}
 	}

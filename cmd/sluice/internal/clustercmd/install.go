@@ -16,9 +16,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 )
 
@@ -145,7 +145,7 @@ func apiAddresses(machines []machine) (string, error) {
 
 func (c *clusterInstallCmd) writeEnv(ctx context.Context, cl *client.Client, flags connect.APIFlags) error {
 	name := "admin-" + time.Now().UTC().Format("20060102-150405.000")
-	created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
+	created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: rbac.Admin, Expires: "90d"})
 	if err != nil {
 		return err
 	}

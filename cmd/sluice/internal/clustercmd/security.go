@@ -11,9 +11,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 type securityCmd struct {
@@ -57,7 +57,7 @@ func printFirstSteps(ctx context.Context, cl *client.Client) {
 	state, err := cl.Security(ctx)
 	problem, _ := errors.AsType[*client.Error](err)
 	lockedOut := problem != nil && problem.Status == http.StatusUnauthorized
-	if lockedOut || err == nil && state.Anonymous == auth.None {
+	if lockedOut || err == nil && state.Anonymous == rbac.None {
 		fmt.Fprintln(output.Stdout, "  The API requires a token. To log in, run on a node, where DATA is its data directory:")
 		fmt.Fprintln(output.Stdout, "    export SLUICE_TOKEN=$(sluice token create NAME --role admin --token-file DATA/admin.token)")
 	}
@@ -110,7 +110,7 @@ func (c *securityCloseCmd) Run(ctx context.Context) error {
 func closeCluster(ctx context.Context, cl *client.Client, req v1.CloseRequest, needsToken bool) error {
 	if needsToken {
 		name := "admin-" + time.Now().UTC().Format("20060102-150405")
-		created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Admin, Expires: "90d"})
+		created, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: rbac.Admin, Expires: "90d"})
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ type securityOpenCmd struct {
 // Run implements kong.
 func (c *securityOpenCmd) Run(ctx context.Context) error {
 	return c.With(func(cl *client.Client) error {
-		state, err := cl.OpenCluster(ctx, v1.SecurityRequest{Anonymous: auth.Role(c.Anonymous)})
+		state, err := cl.OpenCluster(ctx, v1.SecurityRequest{Anonymous: rbac.Role(c.Anonymous)})
 		if err == nil {
 			printSecurity(state)
 		}

@@ -13,13 +13,13 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
 	"github.com/sluice-iot/sluice/internal/lib/bom"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // CommandCmd is the command "sluice command".
@@ -54,7 +54,7 @@ type commandSendCmd struct {
 }
 
 func (c *commandSendCmd) Run(ctx context.Context) error {
-	fleet := v1.FleetCommandRequest{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}}
+	fleet := v1.FleetCommandRequest{Targets: targetspec.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}}
 	device, args := "", c.Args
 	if fleet.Targets.Empty() {
 		if len(args) == 0 || args[0] == "" {

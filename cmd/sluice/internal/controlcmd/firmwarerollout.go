@@ -12,11 +12,10 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/cohort"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 type rolloutCmd struct {
@@ -67,7 +66,7 @@ func (c *rolloutStartCmd) Run(ctx context.Context) error {
 		return errors.New("--watch, --silence and --timeout must be whole seconds")
 	}
 	return c.With(func(cl *client.Client) error {
-		r, err := cl.StartRollout(ctx, rolloutspec.Request{Targets: targets.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}, Beside: c.Beside, Plan: rolloutspec.Plan{
+		r, err := cl.StartRollout(ctx, rolloutspec.Request{Targets: targetspec.Set{IDs: c.Device, Groups: c.Group, Where: c.Where}, Beside: c.Beside, Plan: rolloutspec.Plan{
 			ID: c.ID, Model: c.Model, Version: c.Version, Stages: c.Stages, Manual: c.Manual, PerMinute: c.Rate,
 			WatchSeconds: int64(c.Watch.Seconds()), SilenceSeconds: int64(c.Silence.Seconds()), TimeoutSeconds: int64(c.Timeout.Seconds()),
 			TolerancePercent: c.Tolerance, FailuresPercent: c.Failures, Ignore: c.Ignore, Attribute: c.Attribute, Fallback: c.Fallback, NoBack: c.NoRollback,
@@ -140,7 +139,7 @@ func printRollout(r *rolloutspec.Rollout) error {
 	}
 	fmt.Fprintln(output.Stdout)
 	t := output.NewTable(output.Stdout, map[bool]string{true: "COHORT", false: "COHORT, AT THE END"}[r.Ended.IsZero()], ">DEVICES", ">ANOMALOUS", ">SILENT", ">BLIND")
-	for i, of := range []cohort.Cohort{c.Fresh, c.Earlier, c.Control} {
+	for i, of := range []rolloutspec.Cohort{c.Fresh, c.Earlier, c.Control} {
 		t.Row([]string{"updated in this stage", "updated earlier", "waiting"}[i], strconv.Itoa(of.Devices), strconv.Itoa(of.Anomalous), strconv.Itoa(of.Silent), strconv.Itoa(of.Blind))
 	}
 	return t.Flush()

@@ -15,13 +15,13 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // JobCmd is the command "sluice job".
@@ -171,7 +171,7 @@ func (c *jobWaitFlags) report(ctx context.Context, cl *client.Client, j *jobspec
 func countsText(p *jobspec.Progress) string {
 	var parts []string
 	for s := jobstate.Waiting; s <= jobstate.Removed; s++ {
-		if n := *p.Of(s); n > 0 {
+		if n := *s.In(&p.Counts); n > 0 {
 			parts = append(parts, output.Count(n)+" "+strings.ReplaceAll(strings.ToLower(s.String()), "_", " "))
 		}
 	}
@@ -212,7 +212,7 @@ func targetsText(j *jobspec.Job) string {
 	if j.After != nil {
 		text = "devices of job " + j.After.Job
 	} else if j.Named > len(j.Targets.IDs) {
-		text = strings.TrimSuffix(output.Count(j.Named)+" ids, "+targets.Set{Groups: j.Targets.Groups, Where: j.Targets.Where}.String(), ", ")
+		text = strings.TrimSuffix(output.Count(j.Named)+" ids, "+targetspec.Set{Groups: j.Targets.Groups, Where: j.Targets.Where}.String(), ", ")
 	}
 	if j.Continuous {
 		text += " (continuous)"

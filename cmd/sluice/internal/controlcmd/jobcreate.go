@@ -66,7 +66,7 @@ func (c *jobCreateCmd) Run(ctx context.Context) error {
 	if err := errors.Join(c.targets(&spec), c.pace(&spec), c.schedule(&spec.Schedule, time.Now()), c.failures(&spec)); err != nil {
 		return err
 	}
-	if err := spec.Check(); err != nil {
+	if err := jobs.Check(&spec); err != nil {
 		return err
 	}
 	return c.With(func(cl *client.Client) error {

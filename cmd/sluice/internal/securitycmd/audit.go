@@ -12,12 +12,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/features/audit"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 )
 
@@ -37,7 +37,7 @@ type auditFlags struct {
 }
 
 // follow passes the lines after a cursor to each, and then those that come, if that is wanted. rest is called whenever there are none for now.
-func (f *auditFlags) follow(ctx context.Context, s chain.Selection, at *auditCursor, each func(line []byte, r *audit.Record) error, rest func() error) error {
+func (f *auditFlags) follow(ctx context.Context, s auditlog.Selection, at *auditCursor, each func(line []byte, r *audit.Record) error, rest func() error) error {
 	s.Log = f.Log
 	return f.With(func(cl *client.Client) error {
 		for said := false; ; {
@@ -62,7 +62,7 @@ func (f *auditFlags) follow(ctx context.Context, s chain.Selection, at *auditCur
 // outputError is about what is written, not about the cluster.
 type outputError struct{ error }
 
-func (f *auditFlags) read(ctx context.Context, cl *client.Client, s chain.Selection, at *auditCursor, each func([]byte, *audit.Record) error) error {
+func (f *auditFlags) read(ctx context.Context, cl *client.Client, s auditlog.Selection, at *auditCursor, each func([]byte, *audit.Record) error) error {
 	if err := at.check(ctx, cl, s.Log); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (c *auditListCmd) Run(ctx context.Context) error {
 		return err
 	}
 	item, end := listing.Printer(output.OutputFor(c.Selected()), c.Selected(), "records", auditColumns)
-	err = c.follow(ctx, chain.Selection{From: since, Who: c.Who, Action: c.Action}, newAuditCursor(),
+	err = c.follow(ctx, auditlog.Selection{From: since, Who: c.Who, Action: c.Action}, newAuditCursor(),
 		func(_ []byte, r *audit.Record) error { return item(r) },
 		func() error {
 			if c.Follow && c.Selected() == "table" {
@@ -158,7 +158,7 @@ and exports the affected logs again from their oldest record.`
 }
 
 func (c *auditExportCmd) Run(ctx context.Context) error {
-	var s chain.Selection
+	var s auditlog.Selection
 	var err error
 	if s.From, err = flagvalue.Time("since", c.Since, time.Now()); err != nil {
 		return err

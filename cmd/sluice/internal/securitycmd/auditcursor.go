@@ -15,6 +15,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
@@ -24,13 +25,13 @@ import (
 // auditCursor is how far the audit log has been read. A cluster that was restored, rolled back or recovered gives the same numbers to
 // other records, so the cursor also has the hash of the last record of each log.
 type auditCursor struct {
-	after  chain.Position
+	after  auditlog.Position
 	hashes map[string]string // by log; missing for a position of an earlier release
 	saved  time.Time         // when such a position was written
 }
 
 func newAuditCursor() *auditCursor {
-	return &auditCursor{after: chain.Position{}, hashes: map[string]string{}}
+	return &auditCursor{after: auditlog.Position{}, hashes: map[string]string{}}
 }
 
 // auditHashes is the file beside a position. The position itself stays a valid value for the parameter after.
@@ -139,7 +140,7 @@ func (c *auditCursor) diverged(ctx context.Context, cl *client.Client, log strin
 
 // firstAuditRecord returns the first record of a log after a number; nil if there is none.
 func firstAuditRecord(ctx context.Context, cl *client.Client, log string, after uint64) ([]byte, *audit.Record, error) {
-	for line, err := range cl.Audit(ctx, chain.Selection{Log: log, After: chain.Position{log: after}}) {
+	for line, err := range cl.Audit(ctx, auditlog.Selection{Log: log, After: auditlog.Position{log: after}}) {
 		if err != nil {
 			return nil, nil, err
 		}

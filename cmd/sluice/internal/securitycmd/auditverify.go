@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
@@ -85,7 +86,7 @@ func readAudit(check *chain.Check, name string) error {
 // compareAudit compares the last records of files with those of the cluster. What is wrong is returned; what cannot be
 // compared, or came later, is said.
 func compareAudit(ctx context.Context, cl *client.Client, found map[string]*chain.Found, complete bool) (wrong []string, err error) {
-	at := chain.Position{}
+	at := auditlog.Position{}
 	for log, f := range found {
 		at[log] = f.Last
 	}

@@ -14,12 +14,12 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/flagvalue"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/settingscmd"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
-	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/policy"
 )
 
@@ -126,7 +126,7 @@ func (c *policyTestCmd) Run(ctx context.Context) error {
 	})
 }
 
-func printExplanation(w io.Writer, x *auth.Explanation) error {
+func printExplanation(w io.Writer, x *rbac.Explanation) error {
 	b := &strings.Builder{}
 	fmt.Fprintf(b, "%s: %s\n", map[bool]string{true: "allowed", false: "refused"}[x.Allowed], x.Reason)
 	if x.DryRun != "" {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/auth"
 )
 
 // TokenCmd is the command "sluice token".
@@ -47,7 +47,7 @@ func (c *tokenCreateCmd) Run(ctx context.Context) error {
 		return errors.New("--manage requires --group: without it, an operator manages all devices")
 	}
 	return c.With(func(cl *client.Client) error {
-		t, err := cl.CreateToken(ctx, v1.TokenRequest{Name: c.Name, Role: auth.Role(c.Role), Expires: c.Expires, AWS: c.AWS, Scope: c.scope()})
+		t, err := cl.CreateToken(ctx, v1.TokenRequest{Name: c.Name, Role: rbac.Role(c.Role), Expires: c.Expires, AWS: c.AWS, Scope: c.scope()})
 		if err != nil {
 			return err
 		}
@@ -62,14 +62,14 @@ func (c *tokenCreateCmd) Run(ctx context.Context) error {
 }
 
 // scope keeps empty values, so that an unset shell variable causes an error instead of an unlimited token.
-func (c *tokenCreateCmd) scope() *auth.Scope {
+func (c *tokenCreateCmd) scope() *rbac.Scope {
 	if c.Allow == nil && c.Group == nil && c.Consumer == nil {
 		return nil
 	}
-	scope := &auth.Scope{Consumers: c.Consumer}
+	scope := &rbac.Scope{Consumers: c.Consumer}
 	for _, list := range c.Allow {
 		for action := range strings.SplitSeq(list, ",") {
-			scope.Allow = append(scope.Allow, auth.Permission(action))
+			scope.Allow = append(scope.Allow, rbac.Permission(action))
 		}
 	}
 	for _, list := range c.Group {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/nodecert"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
@@ -62,7 +62,7 @@ func (f secureFiles) close(ctx context.Context, cl *devcluster.Cluster) error {
 			return fmt.Errorf("revoke the old token: %w", err)
 		}
 	}
-	token, err := c.CreateToken(ctx, v1.TokenRequest{Name: "dev", Role: auth.Admin, Expires: secretsLife.String()})
+	token, err := c.CreateToken(ctx, v1.TokenRequest{Name: "dev", Role: rbac.Admin, Expires: secretsLife.String()})
 	if err != nil {
 		return fmt.Errorf("create token: %w", err)
 	}

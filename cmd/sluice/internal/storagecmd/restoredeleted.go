@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/api/client"
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/features/audit"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
 )
 
 // deletionsShown bounds the warnings of a restore.
@@ -19,7 +19,7 @@ func (c *archiveRestoreCmd) warnOfDeletions(ctx context.Context) {
 	var acts []audit.Record
 	err := c.With(func(cl *client.Client) error {
 		for _, action := range []string{"delete-device", "delete-readings"} {
-			for line, err := range cl.Audit(ctx, chain.Selection{Action: action}) {
+			for line, err := range cl.Audit(ctx, auditlog.Selection{Action: action}) {
 				if err != nil {
 					return err
 				}

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 )
 
@@ -86,11 +86,11 @@ func (c *checker) checkAccess(ctx context.Context) error {
 
 func (c *checker) checkOpenAPI(old oldNodes, security v1.Security) {
 	const key = "http.auth.anonymous"
-	declared := old.key(key).Replicated && security.Anonymous == auth.Admin // no other limit is admin
-	if declared || security.Anonymous == auth.None {
+	declared := old.key(key).Replicated && security.Anonymous == rbac.Admin // no other limit is admin
+	if declared || security.Anonymous == rbac.None {
 		return
 	}
-	open := func(n v1.Node) bool { return old.value(n, key) == string(auth.Admin) }
+	open := func(n v1.Node) bool { return old.value(n, key) == string(rbac.Admin) }
 	refusing := old.where(func(n v1.Node) bool {
 		return open(n) && (onNetwork(n.HTTP) || old.setsAny(n, "http.auth.oidc.issuer", "http.auth.jwt.issuer", "http.auth.certificates"))
 	})

@@ -12,9 +12,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/sluice-iot/sluice/api/transfer"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/manifest"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster/blob"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
@@ -271,7 +271,7 @@ func (s *Service) sendSnapshot(of transfer.Source, w *transfer.Writer) error {
 	if err != nil {
 		return err
 	}
-	head := transfer.Snapshot{Deleted: s.deleted(of, o)}
+	head := SnapshotHead{Deleted: s.deleted(of, o)}
 	view := o.Machine.Snapshot()
 	defer view.Release()
 	at := view.Progress()

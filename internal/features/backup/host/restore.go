@@ -13,16 +13,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/api/transfer"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 	"github.com/sluice-iot/sluice/api/v1/manifest"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster/blob"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/internal/auth/authority"
 	"github.com/sluice-iot/sluice/internal/features/firmware"
 	"github.com/sluice-iot/sluice/internal/features/models"
 	"github.com/sluice-iot/sluice/internal/features/retention"
-	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/store/postgres"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -267,7 +267,7 @@ func (s *Service) FinishRestore(ctx context.Context, q *transfer.Finish) (out tr
 	}
 	for end := time.Now().Add(transfer.StartMax); ctx.Err() == nil; time.Sleep(joinPause) {
 		err := s.Ready()
-		if err == nil || errors.As(err, new(*server.ReadyButError)) {
+		if err == nil || errors.As(err, new(*apitype.ReadyButError)) {
 			break
 		}
 		if time.Now().After(end) {

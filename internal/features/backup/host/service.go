@@ -9,8 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sluice-iot/sluice/api/transfer"
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/blob"
 	"github.com/sluice-iot/sluice/cluster/meta"
@@ -18,7 +19,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/auth/authority"
-	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/store/postgres"
@@ -85,7 +85,7 @@ func unavailable(err error) error {
 	if err == nil || errors.Is(err, v1.ErrConflict) || errors.Is(err, v1.ErrInvalid) || errors.Is(err, context.Canceled) {
 		return err
 	}
-	return &server.UnavailableError{Err: err}
+	return &apitype.UnavailableError{Err: err}
 }
 
 func conflict(format string, args ...any) error {

@@ -10,7 +10,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sluice-iot/sluice/api/transfer"
+	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/shard"

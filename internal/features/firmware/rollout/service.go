@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/api/v1/manifest"
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/firmware"
 	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
@@ -109,7 +110,7 @@ func (s *Service) Start(ctx context.Context, q rolloutspec.Request) (rolloutspec
 	spec := jobSpec(&r.Plan, r.ID, "firmware "+r.Name(), a)
 	spec.Targets, spec.Rate.PerMinute = q.Targets, q.PerMinute
 	spec.Stages, _ = jobStages(&r.Plan) // they were checked
-	if err := spec.Check(); err != nil {
+	if err := jobs.Check(&spec); err != nil {
 		return rolloutspec.Rollout{}, err
 	}
 	err = s.Documents.Change(ctx, rolloutspec.Kind, r.ID, func(old string) (string, error) {
@@ -161,8 +162,8 @@ func (s *Service) usable(ctx context.Context, name string) (*manifest.Artefact, 
 }
 
 // survey looks at the targets of a new rollout.
-func (s *Service) survey(ctx context.Context, r *rolloutspec.Record, set *targets.Set) error {
-	if err := set.Check(); err != nil {
+func (s *Service) survey(ctx context.Context, r *rolloutspec.Record, set *targetspec.Set) error {
+	if err := targets.Check(set); err != nil {
 		return err
 	}
 	found, err := s.ask(ctx, r, set, r.Created)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -35,7 +35,7 @@ func (s *Service) tell(ctx context.Context, request []byte) error {
 }
 
 // ask adds up what all shards say of the devices of a rollout, or of a set that is to get one.
-func (s *Service) ask(ctx context.Context, r *rolloutspec.Record, set *targets.Set, at time.Time) (*watch.Report, error) {
+func (s *Service) ask(ctx context.Context, r *rolloutspec.Record, set *targetspec.Set, at time.Time) (*watch.Report, error) {
 	n := s.Count()
 	reports := make([]watch.Report, n)
 	err := s.eachShard(ctx, n, func(ctx context.Context, id telemetry.ShardID) error {

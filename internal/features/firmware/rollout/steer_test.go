@@ -17,7 +17,6 @@ import (
 	"github.com/sluice-iot/sluice/cluster/blob"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/firmware"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/cohort"
 	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -71,7 +70,7 @@ func (w *world) Get(_ context.Context, id string) (jobspec.Job, error) {
 func (w *world) Create(_ context.Context, spec jobspec.Spec) (jobspec.Job, error) {
 	return jobspec.Job{}, w.do(func() error {
 		w.jobs[spec.ID] = &jobspec.Job{Spec: spec, Status: jobs.InProgress, StageReleased: true}
-		return spec.Check()
+		return jobs.Check(&spec)
 	})
 }
 
@@ -93,7 +92,7 @@ func (w *world) Query(context.Context, telemetry.ShardID, device.Kind, []byte) (
 }
 
 // newWorld has a rollout of lamp/2 to devices that ran 1, or something that is not there.
-func newWorld(t *testing.T, fresh cohort.Cohort) *world {
+func newWorld(t *testing.T, fresh rolloutspec.Cohort) *world {
 	w := &world{records: map[string]string{}, jobs: map[string]*jobspec.Job{}, clock: time.Unix(1e9, 0), left: 1 << 30}
 	files, _ := blob.New(slog.New(slog.DiscardHandler), blob.Config{Dir: "fw"}, vfs.NewMem(), nil, nil)
 	w.library = firmware.NewLibrary(firmware.Config{}, nil, files)
@@ -108,7 +107,7 @@ func newWorld(t *testing.T, fresh cohort.Cohort) *world {
 	w.library.UseKeys(map[string]string{"k": string(public)})
 	w.library.UseArtefacts(texts)
 	w.report = watch.Report{Devices: 100, Touched: map[string]int{"1": 9, "0": 1},
-		Census: cohort.Census{Fresh: fresh, Control: cohort.Cohort{Devices: 90}, Told: 10, Proven: 10 - fresh.Silent}}
+		Census: rolloutspec.Census{Fresh: fresh, Control: rolloutspec.Cohort{Devices: 90}, Told: 10, Proven: 10 - fresh.Silent}}
 	if _, err := w.node().Start(t.Context(), rolloutspec.Request{Plan: rolloutspec.Plan{Model: "lamp", Version: "2"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +132,7 @@ func (w *world) run(t *testing.T, s *Service, rounds int) *rolloutspec.Record {
 
 func TestASuccessorFinishesAHaltFromEveryPoint(t *testing.T) {
 	for dies, survived := 1, false; !survived; dies++ {
-		w := newWorld(t, cohort.Cohort{Devices: 10, Anomalous: 8})
+		w := newWorld(t, rolloutspec.Cohort{Devices: 10, Anomalous: 8})
 		w.left = dies
 		w.run(t, w.node(), 1)
 		survived, w.left = w.left > 0, 1<<30
@@ -148,7 +147,7 @@ func TestASuccessorFinishesAHaltFromEveryPoint(t *testing.T) {
 }
 
 func TestADeposedLeaderChangesNothing(t *testing.T) {
-	w := newWorld(t, cohort.Cohort{Devices: 10})
+	w := newWorld(t, rolloutspec.Cohort{Devices: 10})
 	old := w.node()
 	old.Use(w.records)
 	w.run(t, w.node(), 1)
@@ -159,7 +158,7 @@ func TestADeposedLeaderChangesNothing(t *testing.T) {
 }
 
 func TestSilenceCountsOnlyWhileTheClusterHasListened(t *testing.T) {
-	w := newWorld(t, cohort.Cohort{Devices: 10, Silent: 10})
+	w := newWorld(t, rolloutspec.Cohort{Devices: 10, Silent: 10})
 	s := w.node()
 	w.run(t, s, 50)
 	w.left = 0
@@ -177,13 +176,13 @@ func TestSilenceCountsOnlyWhileTheClusterHasListened(t *testing.T) {
 }
 
 func TestAHaltedRolloutComesToRest(t *testing.T) {
-	w := newWorld(t, cohort.Cohort{Devices: 10})
+	w := newWorld(t, rolloutspec.Cohort{Devices: 10})
 	s := w.node()
 	w.library.UseKeys(nil)
 	if r := w.run(t, s, 1); r.State != rolloutspec.Halted || !strings.Contains(r.Reason, "no longer trusted") {
 		t.Fatalf("without its key: %+v", r)
 	}
-	w = newWorld(t, cohort.Cohort{Devices: 10, Anomalous: 10})
+	w = newWorld(t, rolloutspec.Cohort{Devices: 10, Anomalous: 10})
 	s = w.node()
 	back := w.jobs[w.run(t, s, 2).Back[1].Job]
 	back.Progress.Queued, w.clock = 1, w.clock.Add(2*time.Hour)
@@ -213,7 +212,7 @@ func TestStages(t *testing.T) {
 func TestARepeatedStartCompletesAnInterruptedOne(t *testing.T) {
 	for _, id := range []string{"", "lamp-2"} {
 		for dies, survived := 1, false; !survived; dies++ {
-			w, request := newWorld(t, cohort.Cohort{}), rolloutspec.Request{Plan: rolloutspec.Plan{ID: id, Model: "lamp", Version: "2"}}
+			w, request := newWorld(t, rolloutspec.Cohort{}), rolloutspec.Request{Plan: rolloutspec.Plan{ID: id, Model: "lamp", Version: "2"}}
 			clear(w.records)
 			clear(w.jobs)
 			w.left = dies

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/slowlock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -34,7 +34,7 @@ type Cluster interface {
 // Config describes a node.
 type Config struct {
 	Dir        string    // the data directory
-	Configured auth.Role // http.auth.anonymous, or its default
+	Configured rbac.Role // http.auth.anonymous, or its default
 	Unnamed    bool      // the configuration names no role, so a declared limit replaces Configured
 	New        bool      // the data directory belongs to no cluster yet
 }
@@ -87,7 +87,7 @@ func (k *Keeper) Report() Node {
 		limit = intersect(limit, k.stored.Load().Anonymous)
 	}
 	if k.cfg.Unnamed && declared {
-		return Node{Configured: auth.Admin, Limit: limit}
+		return Node{Configured: rbac.Admin, Limit: limit}
 	}
 	return Node{Configured: k.cfg.Configured, Limit: limit}
 }
@@ -107,10 +107,10 @@ func (k *Keeper) Settled() bool { return k.settled.Load() }
 func (k *Keeper) joining() bool { return k.cfg.New && !k.cluster.Founder() }
 
 // Anonymous returns the role of an unauthenticated request. Before Settle, it may wait for peers.
-func (k *Keeper) Anonymous(ctx context.Context) auth.Role {
+func (k *Keeper) Anonymous(ctx context.Context) rbac.Role {
 	settled := k.Settled()
 	role := k.Report().Granted()
-	if settled || role == auth.None {
+	if settled || role == rbac.None {
 		return role
 	}
 	peers, asked := k.cluster.Peers(ctx)

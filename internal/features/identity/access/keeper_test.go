@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 type testCluster struct {
@@ -22,17 +22,17 @@ func TestAStartingNodeGrantsNoMoreThanItsCluster(t *testing.T) {
 	for name, c := range map[string]struct {
 		isNew   bool
 		cluster testCluster
-		want    auth.Role
+		want    rbac.Role
 	}{
-		"before cluster init":               {true, testCluster{}, auth.Admin},
-		"joining an open cluster":           {true, testCluster{peers: []Node{{auth.Admin, auth.Admin}}}, auth.Admin},
-		"joining nodes that require tokens": {true, testCluster{peers: []Node{{auth.None, auth.Admin}}}, auth.None},
-		"joining silent nodes":              {true, testCluster{silent: 1}, auth.None},
-		"beside a stricter configuration":   {false, testCluster{peers: []Node{{auth.None, auth.Admin}}}, auth.Admin},
-		"closed while it was down":          {false, testCluster{peers: []Node{{auth.Admin, auth.None}}}, auth.None},
-		"unreadable document":               {false, testCluster{document: "{"}, auth.None},
+		"before cluster init":               {true, testCluster{}, rbac.Admin},
+		"joining an open cluster":           {true, testCluster{peers: []Node{{rbac.Admin, rbac.Admin}}}, rbac.Admin},
+		"joining nodes that require tokens": {true, testCluster{peers: []Node{{rbac.None, rbac.Admin}}}, rbac.None},
+		"joining silent nodes":              {true, testCluster{silent: 1}, rbac.None},
+		"beside a stricter configuration":   {false, testCluster{peers: []Node{{rbac.None, rbac.Admin}}}, rbac.Admin},
+		"closed while it was down":          {false, testCluster{peers: []Node{{rbac.Admin, rbac.None}}}, rbac.None},
+		"unreadable document":               {false, testCluster{document: "{"}, rbac.None},
 	} {
-		k := NewKeeper(Config{Dir: t.TempDir(), Configured: auth.Admin, New: c.isNew}, &c.cluster)
+		k := NewKeeper(Config{Dir: t.TempDir(), Configured: rbac.Admin, New: c.isNew}, &c.cluster)
 		if got := k.Anonymous(t.Context()); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -40,28 +40,28 @@ func TestAStartingNodeGrantsNoMoreThanItsCluster(t *testing.T) {
 }
 
 func TestTheLimitSurvivesARestartWithoutPeers(t *testing.T) {
-	for _, joined := range []*testCluster{{document: Closed().Text()}, {peers: []Node{{auth.None, auth.Admin}}}} {
-		cfg := Config{Dir: t.TempDir(), Configured: auth.Admin, New: true}
+	for _, joined := range []*testCluster{{document: Closed().Text()}, {peers: []Node{{rbac.None, rbac.Admin}}}} {
+		cfg := Config{Dir: t.TempDir(), Configured: rbac.Admin, New: true}
 		if err := NewKeeper(cfg, joined).Inherit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		cfg.New = false
-		replayed := &testCluster{document: Limit{Anonymous: auth.Admin, Declared: true}.Text()}
+		replayed := &testCluster{document: Limit{Anonymous: rbac.Admin, Declared: true}.Text()}
 		k := NewKeeper(cfg, replayed)
-		if err := k.Save(); err != nil || k.Anonymous(t.Context()) != auth.None {
+		if err := k.Save(); err != nil || k.Anonymous(t.Context()) != rbac.None {
 			t.Errorf("after joining %+v: got %s, %v, want none", joined, k.Anonymous(t.Context()), err)
 		}
 	}
 }
 
 func TestConfigurationsWidenTheLimitOnlyTogether(t *testing.T) {
-	for _, c := range []struct{ current, first, second, want auth.Role }{
-		{auth.Admin, auth.None, auth.Admin, auth.Admin},
-		{auth.Admin, auth.None, auth.None, auth.None},
-		{auth.Admin, auth.None, auth.Viewer, auth.Viewer},
-		{auth.None, auth.None, auth.Viewer, auth.None},
-		{auth.None, auth.Viewer, auth.Viewer, auth.Viewer},
-		{auth.None, auth.Admin, auth.Admin, auth.None},
+	for _, c := range []struct{ current, first, second, want rbac.Role }{
+		{rbac.Admin, rbac.None, rbac.Admin, rbac.Admin},
+		{rbac.Admin, rbac.None, rbac.None, rbac.None},
+		{rbac.Admin, rbac.None, rbac.Viewer, rbac.Viewer},
+		{rbac.None, rbac.None, rbac.Viewer, rbac.None},
+		{rbac.None, rbac.Viewer, rbac.Viewer, rbac.Viewer},
+		{rbac.None, rbac.Admin, rbac.Admin, rbac.None},
 	} {
 		if got := derive(c.current, []Node{{c.first, c.current}, {c.second, c.current}}); got != c.want {
 			t.Errorf("%+v: got %s", c, got)

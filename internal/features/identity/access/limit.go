@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 )
 
 const (
@@ -22,12 +22,12 @@ const (
 
 // Limit is the most that any node grants without credentials.
 type Limit struct {
-	Anonymous auth.Role `json:"anonymous"`
+	Anonymous rbac.Role `json:"anonymous"`
 	Declared  bool      `json:"declared,omitempty"` // by an administrator, so configurations no longer change it
 }
 
 // Closed returns the limit of a closed cluster.
-func Closed() Limit { return Limit{Anonymous: auth.None, Declared: true} }
+func Closed() Limit { return Limit{Anonymous: rbac.None, Declared: true} }
 
 // Text returns the document.
 func (l Limit) Text() string {
@@ -38,10 +38,10 @@ func (l Limit) Text() string {
 // Parse decodes a document. An empty one limits nothing, and an unreadable one closes the API.
 func Parse(text string) Limit {
 	if text == "" {
-		return Limit{Anonymous: auth.Admin}
+		return Limit{Anonymous: rbac.Admin}
 	}
 	var l Limit
-	if json.Unmarshal([]byte(text), &l) != nil || !slices.Contains(auth.Roles, l.Anonymous) {
+	if json.Unmarshal([]byte(text), &l) != nil || !slices.Contains(rbac.Roles, l.Anonymous) {
 		return Closed()
 	}
 	return l
@@ -67,42 +67,42 @@ func Stored(dir string) Limit {
 	return Parse(string(text))
 }
 
-func includes(a, b auth.Role) bool { return b == auth.None || a.May(b) }
+func includes(a, b rbac.Role) bool { return b == rbac.None || a.May(b) }
 
 // intersect returns the widest role that both include.
-func intersect(a, b auth.Role) auth.Role {
+func intersect(a, b rbac.Role) rbac.Role {
 	switch {
 	case includes(a, b):
 		return b
 	case includes(b, a):
 		return a
 	}
-	return auth.None
+	return rbac.None
 }
 
 // Node is the report of one node.
 type Node struct {
-	Configured auth.Role
-	Limit      auth.Role
+	Configured rbac.Role
+	Limit      rbac.Role
 }
 
 // Granted returns the role of unauthenticated requests to the node.
-func (n Node) Granted() auth.Role { return intersect(n.Configured, n.Limit) }
+func (n Node) Granted() rbac.Role { return intersect(n.Configured, n.Limit) }
 
 // widest returns the narrowest role that includes what any of the nodes grants.
-func widest(nodes []Node) auth.Role {
-	for _, role := range auth.Roles {
+func widest(nodes []Node) rbac.Role {
+	for _, role := range rbac.Roles {
 		if !slices.ContainsFunc(nodes, func(n Node) bool { return !includes(role, n.Granted()) }) {
 			return role
 		}
 	}
-	return auth.None
+	return rbac.None
 }
 
 // derive returns the limit that follows from the reports of all nodes.
-func derive(current auth.Role, nodes []Node) auth.Role {
+func derive(current rbac.Role, nodes []Node) rbac.Role {
 	first := nodes[0].Configured
-	if first != auth.Admin && !slices.ContainsFunc(nodes, func(n Node) bool { return n.Configured != first }) {
+	if first != rbac.Admin && !slices.ContainsFunc(nodes, func(n Node) bool { return n.Configured != first }) {
 		return first
 	}
 	return intersect(current, widest(nodes))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
@@ -33,7 +34,7 @@ func TestTeamsGiveTheHighestRoleOnlyInItsGroups(t *testing.T) {
 		{"s all n", false, "operator &{[] [north south] [north] []}"},
 		{"s all n", true, "operator &{[] [south] [] []}"},
 	} {
-		who := d.Join(auth.Principal{Role: auth.None}, strings.Fields(c.values), c.bearer)
+		who := d.Join(auth.Principal{Role: rbac.None}, strings.Fields(c.values), c.bearer)
 		if got := fmt.Sprint(who.Role, " ", who.Scope); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/token"
@@ -24,7 +25,7 @@ const (
 // Team gives access to the users whose claim has a value.
 type Team struct {
 	Value  string    `json:"value"`
-	Role   auth.Role `json:"role"`
+	Role   rbac.Role `json:"role"`
 	Groups []string  `json:"groups,omitempty"` // none: all devices
 	Manage bool      `json:"manage,omitempty"` // see auth.Scope
 	// Bearer extends the team from console logins to the tokens of http.auth.jwt, whose issuer may be another one.
@@ -39,7 +40,7 @@ func ParseTeam(text string) (t Team, _ error) {
 	switch {
 	case t.Value == "":
 		return t, errors.New("value is missing: use the value that the team's members have in their claim")
-	case t.Role == auth.None || !slices.Contains(auth.Roles, t.Role):
+	case t.Role == rbac.None || !slices.Contains(rbac.Roles, t.Role):
 		return t, fmt.Errorf("invalid role %.40q: use telemetry, viewer, operator or admin", t.Role)
 	case len(t.Groups) == 0 && t.Manage:
 		return t, errors.New("manage requires groups: without them, an operator manages all devices")
@@ -50,14 +51,14 @@ func ParseTeam(text string) (t Team, _ error) {
 	return t, limited.Restrict(*t.scope())
 }
 
-func (t *Team) scope() *auth.Scope {
+func (t *Team) scope() *rbac.Scope {
 	switch {
 	case len(t.Groups) == 0:
 		return nil
 	case t.Manage:
-		return &auth.Scope{Groups: t.Groups, Manage: t.Groups}
+		return &rbac.Scope{Groups: t.Groups, Manage: t.Groups}
 	}
-	return &auth.Scope{Groups: t.Groups}
+	return &rbac.Scope{Groups: t.Groups}
 }
 
 // Directory holds the settings that are in force on a node. The zero value has none.
@@ -120,7 +121,7 @@ func (d *Directory) Join(who auth.Principal, values []string, bearer bool) auth.
 	teams := d.byValue()
 	for _, value := range values {
 		for _, t := range teams[value] {
-			switch rank := slices.Index(auth.Roles, t.Role) - slices.Index(auth.Roles, who.Role); {
+			switch rank := slices.Index(rbac.Roles, t.Role) - slices.Index(rbac.Roles, who.Role); {
 			case bearer && !t.Bearer:
 			case rank > 0:
 				who.Role = t.Role
@@ -133,11 +134,11 @@ func (d *Directory) Join(who auth.Principal, values []string, bearer bool) auth.
 	return who
 }
 
-func unite(a, b *auth.Scope) *auth.Scope {
+func unite(a, b *rbac.Scope) *rbac.Scope {
 	if a == nil || b == nil {
 		return nil
 	}
-	return &auth.Scope{Groups: union(a.Groups, b.Groups), Manage: union(a.Manage, b.Manage)}
+	return &rbac.Scope{Groups: union(a.Groups, b.Groups), Manage: union(a.Manage, b.Manage)}
 }
 
 func union(a, b []string) []string {

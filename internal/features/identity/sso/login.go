@@ -17,7 +17,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
 	"github.com/sluice-iot/sluice/internal/features/audit"
@@ -99,7 +99,7 @@ func (s *Service) Finish(r *http.Request, pending url.Values) (credential string
 	login := s.sessionOf(claims, clock.Now())
 	act.Who = s.principal(&login)
 	act.Details = map[string]string{"subject": claims.Subject()}
-	if !act.Who.Role.May(auth.Viewer) {
+	if !act.Who.Role.May(rbac.Viewer) {
 		err = fmt.Errorf("%s has no access: ask an administrator to map the claim %q to a role, and to groups if those are used; %s",
 			act.Who.Name, s.mapping().RoleClaim, s.mapping().Explain(claims))
 		act.Details["claims"] = s.mapping().Explain(claims)
@@ -148,7 +148,7 @@ func (s *Service) claimsOf(ctx context.Context, provider *oidc.Provider, tokens 
 	}
 	login := s.sessionOf(claims, clock.Now())
 	who := s.principal(&login)
-	complete := who.Role != auth.None && who.Name != id.Subject && !s.mapping().LacksVerification(claims)
+	complete := who.Role != rbac.None && who.Name != id.Subject && !s.mapping().LacksVerification(claims)
 	if complete || provider.UserInfoEndpoint() == "" {
 		return claims, nil
 	}

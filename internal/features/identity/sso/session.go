@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/auth/jwt"
@@ -22,8 +23,8 @@ import (
 
 type session struct {
 	Name    string      `json:"name"`
-	Role    auth.Role   `json:"role"`
-	Scope   *auth.Scope `json:"scope,omitempty"`
+	Role    rbac.Role   `json:"role"`
+	Scope   *rbac.Scope `json:"scope,omitempty"`
 	Expires int64       `json:"expires"` // Unix seconds
 
 	// Release 1.1 does not write these.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unique"
 
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/targets"
 )
@@ -14,30 +16,16 @@ import (
 // Definition is what never changes of a job, as far as a shard needs it.
 type Definition struct {
 	ID         string
-	Targets    targets.Set // those of this shard
-	After      *After      `json:",omitempty"` // in place of them
-	Continuous bool        `json:",omitempty"`
-	Created    int64       // microseconds: what the times in the targets of a snapshot refer to
-	Document   string      `json:",omitempty"` // a JSON object
-	Namespace  string      `json:",omitempty"`
-	Retries    Retries
-	Confirm    *Confirm `json:",omitempty"`
+	Targets    targetspec.Set // those of this shard
+	After      *jobspec.After `json:",omitempty"` // in place of them
+	Continuous bool           `json:",omitempty"`
+	Created    int64          // microseconds: what the times in the targets of a snapshot refer to
+	Document   string         `json:",omitempty"` // a JSON object
+	Namespace  string         `json:",omitempty"`
+	Retries    jobspec.Retries
+	Confirm    *jobspec.Confirm `json:",omitempty"`
 	// TimeoutSeconds is counted from the start of an execution. With 0 [Silence] counts; below 0 there is no end.
 	TimeoutSeconds int64 `json:",omitempty"`
-}
-
-// After selects devices by what they did with another job: those that have begun it, or show its effect, unless it has failed
-// without any, or they have moved on to something else since.
-type After struct {
-	Job    string  `json:"job"`
-	Failed bool    `json:"failed,omitempty" doc:"target the devices on which that job failed or timed out, instead of all that started it"`
-	Before *string `json:"before,omitempty" doc:"target only devices whose confirming attribute had this value when that job was queued"`
-}
-
-// Confirm makes success depend on what a device reports of itself, and not on what it says of the job.
-type Confirm struct {
-	Attribute string `json:"attribute"`
-	Value     string `json:"value"`
 }
 
 // Stop is how far a job has been ended. Each includes those before it.
@@ -74,7 +62,7 @@ func (p *Plan) Request() []byte { return propose(opPlan, p) }
 type Tally struct {
 	Number   uint64
 	Control  Control
-	Counts   Counts
+	Counts   jobspec.Counts
 	Released int  `json:",omitempty"` // executions that have been queued, or are about to be
 	Free     int  `json:",omitempty"` // waiting ones that are not granted
 	Resolved bool `json:",omitempty"` // its devices are found
@@ -138,7 +126,7 @@ func newJob(number uint64, d *Definition) (j *job, err error) {
 	j = &job{number: number, Definition: d, document: unique.Make(d.Document)}
 	d.Document = j.document.Value()
 	if !d.Targets.Empty() {
-		if j.matcher, err = d.Targets.Compile(d.Created); err != nil {
+		if j.matcher, err = targets.Compile(d.Targets, d.Created); err != nil {
 			return nil, fmt.Errorf("%w: targets of job %s: %w", device.ErrInvalid, d.ID, err)
 		}
 	}
@@ -148,7 +136,7 @@ func newJob(number uint64, d *Definition) (j *job, err error) {
 // due is the next kind of change that the control of a job asks for; from is 0 if there is none.
 func (j *job) due() (from, to Status) {
 	for status, stop := range [...]Stop{Waiting: StopRollout, Held: CancelQueued, Queued: CancelQueued, InProgress: CancelAll, Confirming: CancelAll} {
-		if stop != Running && j.control.Stop >= stop && *j.counts.Of(Status(status)) > 0 {
+		if stop != Running && j.control.Stop >= stop && *Status(status).In(&j.counts) > 0 {
 			return Status(status), Canceled
 		}
 	}
@@ -244,7 +232,7 @@ func (s *State) resolve(at device.At, j *job) {
 }
 
 // follows reports whether the execution of another job, which may be nil, makes its device a target.
-func (s *State) follows(a *After, e *execution) bool {
+func (s *State) follows(a *jobspec.After, e *execution) bool {
 	if e == nil || e.queued == 0 || a.Before != nil && *a.Before != e.before || s.fleet.Retired(e.device) {
 		return false
 	}

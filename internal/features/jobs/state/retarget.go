@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // Retarget replaces the groups and the filter of a job by others that select the same devices. It is for a group that is renamed.
@@ -27,7 +28,7 @@ func (s *State) retarget(r *Retarget) error {
 	set := j.Targets
 	set.Groups = r.Groups
 	set.Where = r.Where
-	matcher, err := set.Compile(j.Created)
+	matcher, err := targets.Compile(set, j.Created)
 	if err != nil {
 		return fmt.Errorf("%w: targets of job %s: %w", device.ErrInvalid, j.ID, err)
 	}

@@ -48,7 +48,7 @@ func (j *job) targetsNow(now int64) *targets.Matcher {
 	if j.Targets.Where == "" {
 		return j.matcher
 	}
-	m, _ := j.Targets.Compile(now) // it has been compiled before
+	m, _ := targets.Compile(j.Targets, now) // it has been compiled before
 	return m
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -64,7 +65,7 @@ type job struct {
 	document unique.Handle[string] // all shards of a node share it
 
 	progress
-	counts   Counts
+	counts   jobspec.Counts
 	released int // executions that have been queued
 
 	executionBytes int
@@ -218,7 +219,7 @@ func (s *State) store(old, e *execution) {
 }
 
 func (s *State) index(e *execution, n int, do func(*tree, *execution) (*execution, bool)) {
-	*e.job.counts.Of(e.status) += n
+	*e.status.In(&e.job.counts) += n
 	s.bytes += n * e.bytes()
 	e.job.executionBytes += n * e.bytes()
 	if e.queued != 0 {

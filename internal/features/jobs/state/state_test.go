@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/filter"
 	"github.com/sluice-iot/sluice/shard/device/targets"
@@ -30,7 +31,7 @@ func (strangers) Vitals(string) targets.Vitals { return targets.Vitals{} }
 func empty() *State { return New(targets.NewFleet(strangers{}), func(device.At, device.Notice) {}) }
 
 func plan(devices int) *Plan {
-	p := &Plan{Number: 5, Define: &Definition{ID: "a", Document: "{}", Retries: Retries{All: 3}, TimeoutSeconds: 1}, Control: Control{Revision: 1}}
+	p := &Plan{Number: 5, Define: &Definition{ID: "a", Document: "{}", Retries: jobspec.Retries{All: 3}, TimeoutSeconds: 1}, Control: Control{Revision: 1}}
 	for i := range devices {
 		p.Define.Targets.IDs = append(p.Define.Targets.IDs, fmt.Sprintf("d-%04d", i))
 	}

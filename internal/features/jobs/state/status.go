@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 )
 
 // Status is how far an execution is. The numbers are in snapshots.
@@ -68,41 +70,8 @@ func (s Status) ForDevice() Status {
 	return s
 }
 
-// Counts are the devices of a job by the status of their latest attempt.
-type Counts struct {
-	Waiting    int `json:"waiting" doc:"executions waiting for their turn in the rollout"`
-	Held       int `json:"held" doc:"queued executions hidden from devices while the job is paused or its window is closed"`
-	Queued     int `json:"queued"`
-	InProgress int `json:"in_progress"`
-	Confirming int `json:"confirming" doc:"executions whose device reported SUCCEEDED but not yet the confirming attribute"`
-	Succeeded  int `json:"succeeded"`
-	Failed     int `json:"failed"`
-	Rejected   int `json:"rejected"`
-	TimedOut   int `json:"timed_out"`
-	Canceled   int `json:"canceled"`
-	Removed    int `json:"removed"`
-}
-
-// Of is the number of those with a status.
-func (c *Counts) Of(s Status) *int {
-	return [...]*int{&c.Waiting, &c.Held, &c.Queued, &c.InProgress, &c.Confirming, &c.Succeeded, &c.Failed, &c.Rejected, &c.TimedOut, &c.Canceled, &c.Removed}[s-1]
-}
-
-// Add adds those of another shard.
-func (c *Counts) Add(other *Counts) {
-	for s := Waiting; s <= Removed; s++ {
-		*c.Of(s) += *other.Of(s)
-	}
-}
-
-// Open are those that have not ended.
-func (c Counts) Open() int { return c.Waiting + c.Held + c.Queued + c.InProgress + c.Confirming }
-
-// Executed are those that their device has brought to an end, or has let time out.
-func (c Counts) Executed() int { return c.Succeeded + c.Failed + c.Rejected + c.TimedOut }
-
-// Total are all.
-func (c Counts) Total() int { return c.Open() + c.Executed() + c.Canceled + c.Removed }
+// In returns the count of a status.
+func (s Status) In(c *jobspec.Counts) *int { return c.Fields()[s-1] }
 
 // cause is why an execution has ended, unless its device has said so. The numbers are in snapshots.
 type cause byte

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 // Take implements device.Taker. Every shard that a job concerns has been told of it. What the shards were granted and have not
@@ -56,7 +57,7 @@ func (s *State) takeJob(was *job, m *device.Move) *job {
 	}
 	slices.Sort(j.Targets.IDs)
 	if !j.Targets.Empty() {
-		j.matcher, _ = j.Targets.Compile(j.Created) // it has been compiled before
+		j.matcher, _ = targets.Compile(j.Targets, j.Created) // it has been compiled before
 	}
 	if was.control.Revision > j.control.Revision {
 		j.control = was.control

@@ -50,13 +50,6 @@ func (s *State) Tick(at device.At, _ int64) {
 	}
 }
 
-// Retries is how often an execution is queued again after it has FAILED or TIMED_OUT.
-type Retries struct {
-	Failed   int `json:"failed,omitempty"`
-	TimedOut int `json:"timed_out,omitempty"`
-	All      int `json:"all,omitempty" doc:"combined retry limit for failures and timeouts, instead of the separate limits"`
-}
-
 // fail replaces an execution by one that has failed or timed out, and that by the next attempt if there is one.
 func (s *State) fail(at device.At, old, e *execution) {
 	j, next := e.job, e.again(at.Now, Queued)

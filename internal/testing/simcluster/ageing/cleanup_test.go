@@ -12,11 +12,11 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/features/jobs"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 )
 
 func (s *site) wantDevices(when string, want ...string) {
@@ -49,7 +49,7 @@ func TestCleanupIsOffUntilChosenAndSparesWhatIsLeft(t *testing.T) {
 			if _, err := cl.Register(ctx, []v1.Registration{{Device: "registered", Token: true}}); err != nil {
 				return err
 			}
-			_, err := cl.CreateJob(ctx, jobspec.Spec{ID: "reboot", Targets: targets.Set{IDs: []string{"gone"}}, Document: []byte("{}")})
+			_, err := cl.CreateJob(ctx, jobspec.Spec{ID: "reboot", Targets: targetspec.Set{IDs: []string{"gone"}}, Document: []byte("{}")})
 			return err
 		})
 		s.skip(40 * day)
@@ -129,7 +129,7 @@ func TestExpiredTokensMakeRoom(t *testing.T) {
 	run(t, 1, func(s *site) {
 		create := func(name, life string) error {
 			return s.Nodes()[0].Ask(func(ctx context.Context, cl *client.Client) error {
-				_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: auth.Viewer, Expires: life})
+				_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: name, Role: rbac.Viewer, Expires: life})
 				return err
 			})
 		}

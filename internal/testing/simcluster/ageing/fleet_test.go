@@ -18,9 +18,9 @@ import (
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/jobspec"
-	"github.com/sluice-iot/sluice/internal/auth"
+	"github.com/sluice-iot/sluice/api/v1/rbac"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/testing/simcluster"
-	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -94,7 +94,7 @@ func (f *fleet) report(today int) {
 func (f *fleet) createTokens(today int) {
 	for run := range 2 {
 		f.ok(f.Nodes()[0].Ask(func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: fmt.Sprintf("ci-%d-%d", today, run), Role: auth.Operator, Expires: "1h"})
+			_, err := cl.CreateToken(ctx, v1.TokenRequest{Name: fmt.Sprintf("ci-%d-%d", today, run), Role: rbac.Operator, Expires: "1h"})
 			return err
 		}))
 	}
@@ -162,7 +162,7 @@ func (f *fleet) retainResults(from, today int) {
 func (f *fleet) runJob(week, today int) {
 	id := fmt.Sprintf("weekly-%03d", week)
 	f.ask("create a job", func(ctx context.Context, cl *client.Client) error {
-		_, err := cl.CreateJob(ctx, jobspec.Spec{ID: id, Targets: targets.Set{Where: `id like "meter-*"`}, Document: []byte(`{"operation":"upload-logs"}`)})
+		_, err := cl.CreateJob(ctx, jobspec.Spec{ID: id, Targets: targetspec.Set{Where: `id like "meter-*"`}, Document: []byte(`{"operation":"upload-logs"}`)})
 		return err
 	})
 	var all errgroup.Group

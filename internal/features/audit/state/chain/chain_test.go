@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
 )
@@ -67,7 +68,7 @@ func (r *rig) lines(l Log, after uint64) Lines {
 	}
 }
 
-func (r *rig) extents(upTo map[string]uint64) []Extent {
+func (r *rig) extents(upTo map[string]uint64) []auditlog.Extent {
 	r.t.Helper()
 	b, err := r.Query(&sync.Mutex{}, AskVerify(upTo))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sluice-iot/sluice/api/v1/auditlog"
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -51,18 +52,8 @@ func AskVerify(upTo map[string]uint64) []byte {
 	return b
 }
 
-// Extent is what a replica has of a log.
-type Extent struct {
-	Log    string `json:"log" enum:"acts,devices,refusals"`
-	First  uint64 `json:"first" doc:"sequence number of the oldest retained record"`
-	Before string `json:"before" doc:"hash of the record preceding the oldest retained record"`
-	Last   uint64 `json:"last" doc:"sequence number of the newest record; 0 if none was ever written"`
-	Hash   string `json:"hash" doc:"hash of the newest record"`
-	Wrong  string `json:"wrong,omitempty" doc:"integrity violation found by verification, if any"`
-}
-
 // ReadExtents reads the answer to AskVerify.
-func ReadExtents(b []byte) (out []Extent, err error) { return out, json.Unmarshal(b, &out) }
+func ReadExtents(b []byte) (out []auditlog.Extent, err error) { return out, json.Unmarshal(b, &out) }
 
 // AskLimits asks for the Limits, as JSON.
 func AskLimits() []byte { return []byte{askLimits} }
@@ -87,7 +78,7 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 			all[i] = s.logs[i].view()
 		}
 		lock.Unlock()
-		var out []Extent
+		var out []auditlog.Extent
 		for i := range all {
 			out = append(out, all[i].verify(Log(i), in.Uint()))
 		}
@@ -147,9 +138,9 @@ func (b *block) each(l Log, do func(end place, line []byte) bool) (place, error)
 }
 
 // verify computes the chain again, and notes the hash of the record with a number on the way.
-func (r *records) verify(l Log, upTo uint64) Extent {
+func (r *records) verify(l Log, upTo uint64) auditlog.Extent {
 	begin := r.begin()
-	out := Extent{Log: l.String(), First: begin.seq + 1, Before: begin.hash.String(), Last: r.end.seq, Hash: r.end.hash.String()}
+	out := auditlog.Extent{Log: l.String(), First: begin.seq + 1, Before: begin.hash.String(), Last: r.end.seq, Hash: r.end.hash.String()}
 	at := begin
 	for _, x := range r.blocks {
 		if x.before != at {

@@ -1,5 +1,9 @@
 package cohort
 
+import (
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+)
+
 // Rules say how a stage is judged. Times are microseconds.
 type Rules struct {
 	Began   int64 // of the stage
@@ -37,38 +41,6 @@ type Device struct {
 	Unusual bool  // the latest reading of a watched sensor has the score of an anomaly
 }
 
-// Cohort counts devices of one kind.
-type Cohort struct {
-	Devices   int `json:"devices"`
-	Anomalous int `json:"anomalous" doc:"devices with an anomaly during this stage and since their update"`
-	Silent    int `json:"silent"`
-	Blind     int `json:"blind" doc:"devices on which anomalies cannot be detected: they have no sensors, or their detectors are still warming up"`
-}
-
-func (c Cohort) plus(d Cohort) Cohort {
-	return Cohort{c.Devices + d.Devices, c.Anomalous + d.Anomalous, c.Silent + d.Silent, c.Blind + d.Blind}
-}
-
-// Census counts the devices of a rollout at one moment.
-type Census struct {
-	Fresh   Cohort `json:"fresh" doc:"devices updated in this stage, or reporting that they were"`
-	Earlier Cohort `json:"earlier" doc:"devices updated in earlier stages"`
-	Control Cohort `json:"control" doc:"control group: devices waiting for the update that were not silent when the stage began"`
-
-	// Every device that has been told is one of these, or silent.
-	Proven  int `json:"proven" doc:"devices that report the version and were still reporting at the end of their observation period"`
-	Pending int `json:"pending" doc:"devices that are about to install, installing or under observation"`
-	Absent  int `json:"absent" doc:"devices the rollout does not wait for: not started and silent or overdue, or silent since an earlier stage"`
-	Failed  int `json:"failed" doc:"devices that failed, timed out or rolled back on their own"`
-	Told    int `json:"told"`
-}
-
-// Add takes in the census of other devices.
-func (c *Census) Add(d *Census) {
-	c.Fresh, c.Earlier, c.Control = c.Fresh.plus(d.Fresh), c.Earlier.plus(d.Earlier), c.Control.plus(d.Control)
-	c.Proven, c.Pending, c.Absent, c.Failed, c.Told = c.Proven+d.Proven, c.Pending+d.Pending, c.Absent+d.Absent, c.Failed+d.Failed, c.Told+d.Told
-}
-
 // silentGaps of its longest usual pauses make a device silent, as for the anomaly "missing data".
 const silentGaps = 3
 
@@ -89,17 +61,17 @@ func (d *Device) watch(r *Rules) int64 {
 }
 
 // Count adds a device, and reports whether it speaks against the firmware.
-func (c *Census) Count(d *Device, r *Rules, now int64) (suspect bool) {
+func Count(c *rolloutspec.Census, d *Device, r *Rules, now int64) (suspect bool) {
 	silent := d.silent(r, now)
 	if d.Phase == Updated && d.Done < r.Began && d.silent(r, r.Began) { // an earlier stage has passed with it
 		c.Told, c.Absent = c.Told+1, c.Absent+1
 		return false
 	}
-	one := func(since int64) Cohort {
-		return Cohort{Devices: 1, Anomalous: count(d.Anomaly != 0 && d.Anomaly >= since), Silent: count(silent), Blind: count(d.Blind)}
+	one := func(since int64) rolloutspec.Cohort {
+		return rolloutspec.Cohort{Devices: 1, Anomalous: count(d.Anomaly != 0 && d.Anomaly >= since), Silent: count(silent), Blind: count(d.Blind)}
 	}
 	if d.Phase <= Queued && !d.silent(r, r.Began) { // one that has been dead for months would excuse any firmware
-		c.Control = c.Control.plus(one(r.Began))
+		c.Control = c.Control.Plus(one(r.Began))
 	}
 	if d.Phase != Waiting {
 		c.Told++
@@ -116,9 +88,9 @@ func (c *Census) Count(d *Device, r *Rules, now int64) (suspect bool) {
 	case Claimed, Updated:
 		it := one(max(r.Began, d.Began))
 		if d.Done >= r.Began {
-			c.Fresh = c.Fresh.plus(it)
+			c.Fresh = c.Fresh.Plus(it)
 		} else {
-			c.Earlier = c.Earlier.plus(it)
+			c.Earlier = c.Earlier.Plus(it)
 		}
 		heard := d.Heard
 		if d.Gap == 0 {

@@ -1,6 +1,10 @@
 package cohort
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+)
 
 func TestUnusualReadingsExtendTheWatchUntilTheDetectorsDecide(t *testing.T) {
 	const done, gap = 1000, 10
@@ -19,8 +23,8 @@ func TestUnusualReadingsExtendTheWatchUntilTheDetectorsDecide(t *testing.T) {
 	} {
 		now := done + c.readings*gap
 		d := Device{Phase: Updated, Began: 950, Done: done, Heard: now, Gap: gap, Anomaly: c.anomaly, Unusual: c.unusual}
-		var census Census
-		census.Count(&d, &rules, now)
+		var census rolloutspec.Census
+		Count(&census, &d, &rules, now)
 		if census.Proven != c.proven || census.Pending != 1-c.proven {
 			t.Errorf("%s: %d proven and %d pending, want %d and %d", name, census.Proven, census.Pending, c.proven, 1-c.proven)
 		}

@@ -3,6 +3,8 @@ package cohort
 import (
 	"fmt"
 	"math"
+
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 )
 
 // Outcome is what a rollout should do. The gravest one counts.
@@ -37,9 +39,9 @@ const (
 )
 
 // Judge says what a census means.
-func Judge(c *Census, r *Rules) Verdict {
+func Judge(c *rolloutspec.Census, r *Rules) Verdict {
 	verdicts := []Verdict{failures(c, r)}
-	against := func(updated, control Cohort, who, others string) {
+	against := func(updated, control rolloutspec.Cohort, who, others string) {
 		verdicts = append(verdicts, compare(r, updated.Anomalous, updated.Devices-updated.Blind, control.Anomalous, control.Devices-control.Blind, who+" turned anomalous", others))
 		silence := compare(r, updated.Silent, updated.Devices, control.Silent, control.Devices, who+" fell silent", others)
 		silence.Silence = silence.Outcome != Pass
@@ -49,12 +51,12 @@ func Judge(c *Census, r *Rules) Verdict {
 		against(c.Fresh, c.Control, "updated devices", "not yet updated")
 		against(c.Earlier, c.Control, "devices from earlier stages", "not yet updated")
 	} else {
-		against(c.Fresh, c.Control.plus(c.Earlier), "updated devices", "not yet updated or updated earlier")
+		against(c.Fresh, c.Control.Plus(c.Earlier), "updated devices", "not yet updated or updated earlier")
 		if c.Control.Devices > 0 {
-			against(c.Fresh.plus(c.Earlier), c.Control, "updated devices", "not yet updated")
+			against(c.Fresh.Plus(c.Earlier), c.Control, "updated devices", "not yet updated")
 		}
 		if c.Fresh.Devices >= controlMin { // a slow fault shows first in those that have had the firmware longest
-			against(c.Earlier, c.Control.plus(c.Fresh), "devices from earlier stages", "not yet updated or updated later")
+			against(c.Earlier, c.Control.Plus(c.Fresh), "devices from earlier stages", "not yet updated or updated later")
 			// Their anomalies count from the beginning of the stage and the others' from each update, so the weather may be all.
 			anomalous := &verdicts[len(verdicts)-2]
 			anomalous.Outcome = min(anomalous.Outcome, Doubt)
@@ -69,7 +71,7 @@ func Judge(c *Census, r *Rules) Verdict {
 	return gravest
 }
 
-func progress(c *Census) Verdict {
+func progress(c *rolloutspec.Census) Verdict {
 	switch {
 	case float64(c.Pending) > stragglers*float64(c.Told):
 		return Verdict{Outcome: Wait, Reason: fmt.Sprintf("%d of %d devices are installing or under observation", c.Pending, c.Told)}
@@ -80,7 +82,7 @@ func progress(c *Census) Verdict {
 	return Verdict{}
 }
 
-func failures(c *Census, r *Rules) Verdict {
+func failures(c *rolloutspec.Census, r *Rules) Verdict {
 	v := Verdict{Reason: fmt.Sprintf("%d of %d updates have failed, timed out or been rolled back by the device", c.Failed, c.Told-c.Absent)}
 	ended := c.Failed + c.Fresh.Devices + c.Earlier.Devices
 	tooMany := float64(c.Failed) > r.Failures*float64(c.Told-c.Absent)

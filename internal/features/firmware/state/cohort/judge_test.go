@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
@@ -14,42 +15,42 @@ const second = 1_000_000
 var rules = Rules{Began: 1000 * second, Watch: 600 * second, Silence: 120 * second, Timeout: 3600 * second, Tolerance: 0.05, Failures: 0.1}
 
 // settled is a census in which everybody who is updated has been watched for long enough.
-func settled(fresh, earlier, control Cohort) *Census {
+func settled(fresh, earlier, control rolloutspec.Cohort) *rolloutspec.Census {
 	told := fresh.Devices + earlier.Devices
-	return &Census{Fresh: fresh, Earlier: earlier, Control: control, Told: told, Proven: told - fresh.Silent - earlier.Silent}
+	return &rolloutspec.Census{Fresh: fresh, Earlier: earlier, Control: control, Told: told, Proven: told - fresh.Silent - earlier.Silent}
 }
 
 func TestVerdicts(t *testing.T) {
-	none := Cohort{}
+	none := rolloutspec.Cohort{}
 	for _, c := range []struct {
 		name   string
-		census *Census
+		census *rolloutspec.Census
 		want   Outcome
 		reason string
 	}{
-		{"all is well", settled(Cohort{Devices: 10}, none, Cohort{Devices: 990, Anomalous: 2}), Pass, ""},
-		{"anomalous", settled(Cohort{Devices: 10, Anomalous: 4}, none, Cohort{Devices: 990, Anomalous: 2}), Halt, "4 of 10 updated devices turned anomalous, against 2 of 990 not yet updated"},
-		{"silent", settled(Cohort{Devices: 10, Silent: 4}, none, Cohort{Devices: 990}), Halt, "4 of 10 updated devices fell silent"},
-		{"the weather hits both", settled(Cohort{Devices: 10, Anomalous: 9}, none, Cohort{Devices: 990, Anomalous: 850}), Pass, ""},
-		{"an outage hits both", settled(Cohort{Devices: 10, Silent: 10}, none, Cohort{Devices: 990, Silent: 985}), Doubt, "only 0 of 10"},
-		{"certain, but within the tolerance", settled(Cohort{Devices: 50_000, Anomalous: 1000}, none, Cohort{Devices: 50_000, Anomalous: 100}), Pass, ""},
-		{"both canaries of a small fleet", settled(Cohort{Devices: 2, Anomalous: 2}, none, Cohort{Devices: 4}), Halt, "2 of 2"},
-		{"three of four", settled(Cohort{Devices: 4, Anomalous: 3}, none, Cohort{Devices: 12}), Halt, "3 of 4"},
-		{"the only canary", settled(Cohort{Devices: 1, Anomalous: 1}, none, Cohort{Devices: 50}), Doubt, "1 of 1"},
-		{"a slow fault of an earlier stage", settled(Cohort{Devices: 500}, Cohort{Devices: 10, Silent: 6}, Cohort{Devices: 490}), Halt, "6 of 10 devices from earlier stages"},
-		{"the last stage", settled(Cohort{Devices: 900, Silent: 400}, Cohort{Devices: 100}, none), Halt, "not yet updated or updated earlier"},
-		{"the last stage in an outage", settled(Cohort{Devices: 900, Silent: 400}, Cohort{Devices: 100, Silent: 45}, none), Pass, ""},
-		{"the canaries die in the last stage", settled(Cohort{Devices: 900}, Cohort{Devices: 100, Silent: 10}, none), Halt, "10 of 100 devices from earlier stages fell silent"},
-		{"they turn anomalous in it", settled(Cohort{Devices: 900}, Cohort{Devices: 100, Anomalous: 30}, none), Doubt, "30 of 100 devices from earlier stages turned anomalous"},
-		{"all at once", settled(Cohort{Devices: 100, Anomalous: 30}, none, none), Halt, "no control group"},
-		{"all but two at once", settled(Cohort{Devices: 100, Anomalous: 60}, none, Cohort{Devices: 2}), Halt, "60 of 100"},
-		{"blind devices hide nothing", settled(Cohort{Devices: 100, Blind: 96, Anomalous: 4}, none, Cohort{Devices: 900}), Halt, "4 of 4"},
-		{"too early", &Census{Fresh: Cohort{Devices: 10}, Told: 10, Proven: 9, Pending: 1}, Wait, "1 of 10"},
-		{"stragglers", &Census{Fresh: Cohort{Devices: 96}, Told: 100, Proven: 96, Pending: 4}, Pass, ""},
-		{"most are away", &Census{Fresh: Cohort{Devices: 2}, Told: 10, Proven: 2, Absent: 8}, Doubt, "8 have not started"},
-		{"one failure of five", &Census{Fresh: Cohort{Devices: 4}, Told: 5, Proven: 4, Failed: 1}, Doubt, "1 of 5 updates"},
-		{"two failures of five", &Census{Told: 5, Pending: 3, Failed: 2}, Halt, "2 of 5 updates"},
-		{"the first of many all fail", &Census{Told: 100_000, Pending: 99_950, Failed: 50}, Halt, "50 of the first 50"},
+		{"all is well", settled(rolloutspec.Cohort{Devices: 10}, none, rolloutspec.Cohort{Devices: 990, Anomalous: 2}), Pass, ""},
+		{"anomalous", settled(rolloutspec.Cohort{Devices: 10, Anomalous: 4}, none, rolloutspec.Cohort{Devices: 990, Anomalous: 2}), Halt, "4 of 10 updated devices turned anomalous, against 2 of 990 not yet updated"},
+		{"silent", settled(rolloutspec.Cohort{Devices: 10, Silent: 4}, none, rolloutspec.Cohort{Devices: 990}), Halt, "4 of 10 updated devices fell silent"},
+		{"the weather hits both", settled(rolloutspec.Cohort{Devices: 10, Anomalous: 9}, none, rolloutspec.Cohort{Devices: 990, Anomalous: 850}), Pass, ""},
+		{"an outage hits both", settled(rolloutspec.Cohort{Devices: 10, Silent: 10}, none, rolloutspec.Cohort{Devices: 990, Silent: 985}), Doubt, "only 0 of 10"},
+		{"certain, but within the tolerance", settled(rolloutspec.Cohort{Devices: 50_000, Anomalous: 1000}, none, rolloutspec.Cohort{Devices: 50_000, Anomalous: 100}), Pass, ""},
+		{"both canaries of a small fleet", settled(rolloutspec.Cohort{Devices: 2, Anomalous: 2}, none, rolloutspec.Cohort{Devices: 4}), Halt, "2 of 2"},
+		{"three of four", settled(rolloutspec.Cohort{Devices: 4, Anomalous: 3}, none, rolloutspec.Cohort{Devices: 12}), Halt, "3 of 4"},
+		{"the only canary", settled(rolloutspec.Cohort{Devices: 1, Anomalous: 1}, none, rolloutspec.Cohort{Devices: 50}), Doubt, "1 of 1"},
+		{"a slow fault of an earlier stage", settled(rolloutspec.Cohort{Devices: 500}, rolloutspec.Cohort{Devices: 10, Silent: 6}, rolloutspec.Cohort{Devices: 490}), Halt, "6 of 10 devices from earlier stages"},
+		{"the last stage", settled(rolloutspec.Cohort{Devices: 900, Silent: 400}, rolloutspec.Cohort{Devices: 100}, none), Halt, "not yet updated or updated earlier"},
+		{"the last stage in an outage", settled(rolloutspec.Cohort{Devices: 900, Silent: 400}, rolloutspec.Cohort{Devices: 100, Silent: 45}, none), Pass, ""},
+		{"the canaries die in the last stage", settled(rolloutspec.Cohort{Devices: 900}, rolloutspec.Cohort{Devices: 100, Silent: 10}, none), Halt, "10 of 100 devices from earlier stages fell silent"},
+		{"they turn anomalous in it", settled(rolloutspec.Cohort{Devices: 900}, rolloutspec.Cohort{Devices: 100, Anomalous: 30}, none), Doubt, "30 of 100 devices from earlier stages turned anomalous"},
+		{"all at once", settled(rolloutspec.Cohort{Devices: 100, Anomalous: 30}, none, none), Halt, "no control group"},
+		{"all but two at once", settled(rolloutspec.Cohort{Devices: 100, Anomalous: 60}, none, rolloutspec.Cohort{Devices: 2}), Halt, "60 of 100"},
+		{"blind devices hide nothing", settled(rolloutspec.Cohort{Devices: 100, Blind: 96, Anomalous: 4}, none, rolloutspec.Cohort{Devices: 900}), Halt, "4 of 4"},
+		{"too early", &rolloutspec.Census{Fresh: rolloutspec.Cohort{Devices: 10}, Told: 10, Proven: 9, Pending: 1}, Wait, "1 of 10"},
+		{"stragglers", &rolloutspec.Census{Fresh: rolloutspec.Cohort{Devices: 96}, Told: 100, Proven: 96, Pending: 4}, Pass, ""},
+		{"most are away", &rolloutspec.Census{Fresh: rolloutspec.Cohort{Devices: 2}, Told: 10, Proven: 2, Absent: 8}, Doubt, "8 have not started"},
+		{"one failure of five", &rolloutspec.Census{Fresh: rolloutspec.Cohort{Devices: 4}, Told: 5, Proven: 4, Failed: 1}, Doubt, "1 of 5 updates"},
+		{"two failures of five", &rolloutspec.Census{Told: 5, Pending: 3, Failed: 2}, Halt, "2 of 5 updates"},
+		{"the first of many all fail", &rolloutspec.Census{Told: 100_000, Pending: 99_950, Failed: 50}, Halt, "50 of the first 50"},
 	} {
 		if got := Judge(c.census, &rules); got.Outcome != c.want || !strings.Contains(got.Reason, c.reason) {
 			t.Errorf("%s: %+v, want outcome %d with %q", c.name, got, c.want, c.reason)
@@ -61,24 +62,24 @@ func TestWhereADeviceCounts(t *testing.T) {
 	const now, gap = 2000 * second, 10 * second
 	for name, c := range map[string]struct {
 		Device
-		want Census
+		want rolloutspec.Census
 	}{
-		"waits":               {Device{Heard: now, Gap: gap, Anomaly: 999 * second}, Census{Control: Cohort{Devices: 1}}},
-		"dead long before":    {Device{Heard: second, Gap: gap}, Census{}},
-		"dies while it waits": {Device{Heard: 1100 * second, Gap: gap}, Census{Control: Cohort{Devices: 1, Silent: 1}}},
-		"told, and dead":      {Device{Phase: Queued, Told: 1000 * second, Heard: second, Gap: gap}, Census{Told: 1, Absent: 1}},
-		"busy installing":     {Device{Phase: Installing, Heard: 1100 * second, Gap: gap}, Census{Told: 1, Pending: 1}},
-		"claims, and is gone": {Device{Phase: Claimed, Done: 1100 * second, Heard: 1100 * second, Gap: gap}, Census{Told: 1, Fresh: Cohort{Devices: 1, Silent: 1}}},
-		"claims, old version": {Device{Phase: Claimed, Done: 1100 * second, Heard: now, Gap: gap}, Census{Told: 1, Pending: 1, Fresh: Cohort{Devices: 1}}},
-		"restarts":            {Device{Phase: Claimed, Done: 1950 * second, Heard: 1100 * second, Gap: gap}, Census{Told: 1, Pending: 1, Fresh: Cohort{Devices: 1}}},
-		"anomalous before":    {Device{Phase: Updated, Began: 1100 * second, Done: 1200 * second, Heard: now, Gap: gap, Anomaly: 1050 * second}, Census{Told: 1, Proven: 1, Fresh: Cohort{Devices: 1}}},
-		"anomalous since":     {Device{Phase: Updated, Began: 1100 * second, Done: 1200 * second, Heard: now, Gap: gap, Anomaly: 1199 * second}, Census{Told: 1, Proven: 1, Fresh: Cohort{Devices: 1, Anomalous: 1}}},
-		"died a stage ago":    {Device{Phase: Updated, Done: second, Heard: 2 * second, Gap: gap}, Census{Told: 1, Absent: 1}},
-		"reports hourly":      {Device{Phase: Updated, Done: 1100 * second, Heard: 1100 * second, Gap: 3600 * second}, Census{Told: 1, Pending: 1, Fresh: Cohort{Devices: 1}}},
-		"sends no telemetry":  {Device{Phase: Updated, Done: 1100 * second, Blind: true}, Census{Told: 1, Proven: 1, Fresh: Cohort{Devices: 1, Blind: 1}}},
+		"waits":               {Device{Heard: now, Gap: gap, Anomaly: 999 * second}, rolloutspec.Census{Control: rolloutspec.Cohort{Devices: 1}}},
+		"dead long before":    {Device{Heard: second, Gap: gap}, rolloutspec.Census{}},
+		"dies while it waits": {Device{Heard: 1100 * second, Gap: gap}, rolloutspec.Census{Control: rolloutspec.Cohort{Devices: 1, Silent: 1}}},
+		"told, and dead":      {Device{Phase: Queued, Told: 1000 * second, Heard: second, Gap: gap}, rolloutspec.Census{Told: 1, Absent: 1}},
+		"busy installing":     {Device{Phase: Installing, Heard: 1100 * second, Gap: gap}, rolloutspec.Census{Told: 1, Pending: 1}},
+		"claims, and is gone": {Device{Phase: Claimed, Done: 1100 * second, Heard: 1100 * second, Gap: gap}, rolloutspec.Census{Told: 1, Fresh: rolloutspec.Cohort{Devices: 1, Silent: 1}}},
+		"claims, old version": {Device{Phase: Claimed, Done: 1100 * second, Heard: now, Gap: gap}, rolloutspec.Census{Told: 1, Pending: 1, Fresh: rolloutspec.Cohort{Devices: 1}}},
+		"restarts":            {Device{Phase: Claimed, Done: 1950 * second, Heard: 1100 * second, Gap: gap}, rolloutspec.Census{Told: 1, Pending: 1, Fresh: rolloutspec.Cohort{Devices: 1}}},
+		"anomalous before":    {Device{Phase: Updated, Began: 1100 * second, Done: 1200 * second, Heard: now, Gap: gap, Anomaly: 1050 * second}, rolloutspec.Census{Told: 1, Proven: 1, Fresh: rolloutspec.Cohort{Devices: 1}}},
+		"anomalous since":     {Device{Phase: Updated, Began: 1100 * second, Done: 1200 * second, Heard: now, Gap: gap, Anomaly: 1199 * second}, rolloutspec.Census{Told: 1, Proven: 1, Fresh: rolloutspec.Cohort{Devices: 1, Anomalous: 1}}},
+		"died a stage ago":    {Device{Phase: Updated, Done: second, Heard: 2 * second, Gap: gap}, rolloutspec.Census{Told: 1, Absent: 1}},
+		"reports hourly":      {Device{Phase: Updated, Done: 1100 * second, Heard: 1100 * second, Gap: 3600 * second}, rolloutspec.Census{Told: 1, Pending: 1, Fresh: rolloutspec.Cohort{Devices: 1}}},
+		"sends no telemetry":  {Device{Phase: Updated, Done: 1100 * second, Blind: true}, rolloutspec.Census{Told: 1, Proven: 1, Fresh: rolloutspec.Cohort{Devices: 1, Blind: 1}}},
 	} {
-		var got Census
-		if got.Count(&c.Device, &rules, now); got != c.want {
+		var got rolloutspec.Census
+		if Count(&got, &c.Device, &rules, now); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
@@ -99,7 +100,7 @@ func TestChancesAreThoseOfTheTextbooks(t *testing.T) {
 // and faulty of the updated ones beside that. It is judged after every single one, which is as often as can be.
 func play(rng *rand.Rand, fleet int, stages []int, usual, faulty float64) (worst Outcome, updated int) {
 	for _, upTo := range stages {
-		cohorts := [3]Cohort{{Devices: upTo - updated}, {Devices: updated}, {Devices: fleet - upTo}}
+		cohorts := [3]rolloutspec.Cohort{{Devices: upTo - updated}, {Devices: updated}, {Devices: fleet - upTo}}
 		var events []int
 		for i, c := range cohorts {
 			for range c.Devices {

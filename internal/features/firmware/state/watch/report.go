@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sluice-iot/sluice/api/v1/rolloutspec"
+	"github.com/sluice-iot/sluice/api/v1/targetspec"
 	"github.com/sluice-iot/sluice/internal/features/firmware/state/cohort"
 	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -29,7 +31,7 @@ const (
 // Question asks a shard for a [Report]: of the devices of a job, or of targets that have none yet.
 type Question struct {
 	Job     string
-	Targets *targets.Set `json:",omitempty"`
+	Targets *targetspec.Set `json:",omitempty"`
 
 	Model, Attribute, Version string // that is rolled out, and where devices report it
 	Rules                     cohort.Rules
@@ -47,19 +49,13 @@ type Report struct {
 	Unwatched bool // the shard notes no anomalies for the job
 	Devices   int
 	Running   int // report the version
-	Census    cohort.Census
-	Suspects  []Suspect
+	Census    rolloutspec.Census
+	Suspects  []rolloutspec.Suspect
 
 	From    map[string]int // devices by the version that they run; only of targets
 	Touched map[string]int // devices that have begun the job, by the version that they ran before; 0 where they were only told
 	Foreign int            // targets that report another model,
 	Example string         // and one of them
-}
-
-// Suspect is a device that speaks against the firmware.
-type Suspect struct {
-	Device string `json:"device"`
-	Why    string `json:"why"`
 }
 
 // Add takes in the report of another shard.
@@ -68,7 +64,7 @@ func (r *Report) Add(o *Report) {
 	r.Devices, r.Running, r.Foreign = r.Devices+o.Devices, r.Running+o.Running, r.Foreign+o.Foreign
 	r.Census.Add(&o.Census)
 	r.Suspects = append(r.Suspects, o.Suspects...)
-	slices.SortFunc(r.Suspects, func(a, b Suspect) int { return strings.Compare(a.Device, b.Device) })
+	slices.SortFunc(r.Suspects, func(a, b rolloutspec.Suspect) int { return strings.Compare(a.Device, b.Device) })
 	r.Suspects = r.Suspects[:min(len(r.Suspects), suspectsMax)]
 	for _, version := range slices.Sorted(maps.Keys(o.From)) {
 		tally(&r.From, version, o.From[version])
@@ -99,7 +95,7 @@ func (s *State) Query(lock sync.Locker, request []byte) ([]byte, error) {
 	}
 	var r Report
 	if q.Targets != nil {
-		m, err := q.Targets.Compile(q.Now)
+		m, err := targets.Compile(*q.Targets, q.Now)
 		if err != nil {
 			return nil, err
 		}
@@ -165,7 +161,7 @@ func (s *State) count(r *Report, q *Question, e *jobstate.Execution, w *watch) {
 	}
 	s.listen(&d, e.Device)
 	d.Unusual = d.Phase == cohort.Updated && s.unusual(w, e.Device)
-	if !r.Census.Count(&d, &q.Rules, q.Now) || len(r.Suspects) == suspectsMax {
+	if !cohort.Count(&r.Census, &d, &q.Rules, q.Now) || len(r.Suspects) == suspectsMax {
 		return
 	}
 	stamp := func(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339) }
@@ -174,7 +170,7 @@ func (s *State) count(r *Report, q *Question, e *jobstate.Execution, w *watch) {
 	} else if why == "" {
 		why = "silent since " + stamp(d.Heard)
 	}
-	r.Suspects = append(r.Suspects, Suspect{e.Device, why})
+	r.Suspects = append(r.Suspects, rolloutspec.Suspect{e.Device, why})
 }
 
 func failure(e *jobstate.Execution) string {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -62,6 +61,9 @@ type Source struct {
 	Shard   telemetry.ShardID `json:"shard"`
 }
 
+// Range is a range of log indexes, From exclusive, To inclusive.
+type Range struct{ From, To uint64 }
+
 // LogRequest asks for the entries behind one that is known.
 type LogRequest struct {
 	Source
@@ -97,14 +99,6 @@ type Position struct {
 	// Durable is up to where it counts on the store: it has the rows behind that itself.
 	Durable    uint64               `json:"durable"`
 	Watermarks telemetry.Watermarks `json:"watermarks"`
-}
-
-// Snapshot is the head of the one item that a cluster sends for a snapshot.
-type Snapshot struct {
-	Position
-	Mark     *Mark           `json:"mark,omitempty"`     // of its last entry
-	Deleted  uint64          `json:"deleted,omitempty"`  // see Log
-	Segments []store.Segment `json:"segments,omitempty"` // of the embedded store, up to Durable at least
 }
 
 // Restore asks empty nodes to become the cluster of a backup.

@@ -1,9 +1,11 @@
-package jobspec
+package jobs
 
 import (
 	"testing"
 	"time"
 	_ "time/tzdata"
+
+	"github.com/sluice-iot/sluice/api/v1/jobspec"
 )
 
 func TestWindowOpensOnTheDayThatClocksGoForward(t *testing.T) {
@@ -16,8 +18,8 @@ func TestWindowOpensOnTheDayThatClocksGoForward(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		schedule := Schedule{Windows: []Window{{Start: c.start, Minutes: 30}}, TimeZone: c.zone}
-		if got := schedule.Next(now).Format(time.RFC3339); got != c.want {
+		schedule := jobspec.Schedule{Windows: []jobspec.Window{{Start: c.start, Minutes: 30}}, TimeZone: c.zone}
+		if got := nextOpening(&schedule, now).Format(time.RFC3339); got != c.want {
 			t.Errorf("%q in %s opens at %s, want %s", c.start, c.zone, got, c.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package auth
+package rbac
 
 // Explanation says what is decided, and why.
 type Explanation struct {

@@ -1,0 +1,2 @@
+// Package auditlog declares the selections and positions with which the audit log is read.
+package auditlog
