@@ -153,6 +153,9 @@ func TestLatestReadsAFewRowsPerSeries(t *testing.T) {
 	url := server(t).Database(t)
 	f := &flushes{t: t, db: withoutKeeper(t, windowed(url))}
 	finishScan(t, f.db)
+	if f.db.hasAggregates() { // a job would compress the old chunks at any moment
+		ask[string](t, url, "select alter_job(job_id, scheduled => false)::text from timescaledb_information.jobs where job_id >= 1000")
+	}
 	start := store.HourOf(time.Now().Add(-30 * day).UnixMicro())
 	for week := range int64(4) {
 		b := fleet(5, 0, 0, 10, 200, start+week*7*24*hour)
@@ -169,7 +172,7 @@ func TestLatestReadsAFewRowsPerSeries(t *testing.T) {
 		checkLatest(t, url, fmt.Sprint("compressed: ", compress))
 		limit := 41 * 10
 		if compress {
-			limit += 41 * 200 // TimescaleDB may unpack the latest batch
+			limit += 41 * 2 * 200 // TimescaleDB may unpack the latest batch, and the next one to look for an equal time
 		}
 		if n := rowsRead(t, url, "select value from telemetry_latest"); n > limit {
 			t.Errorf("compressed %t: 41 series read %d of 32,001 rows, want at most %d", compress, n, limit)

@@ -26,7 +26,7 @@ begin
         execute format($query$
             select sluice_mark_stale(array_agg(%1$L::timestamptz), array_agg(device_id))
             from (select device_id, count(*) as readings from telemetry where time >= %1$L and time < %2$L group by 1) stored
-            left join (select device_id, sum(count) as counted from telemetry_1h where bucket = %1$L group by 1) buckets using (device_id)
+            left join (select device_id, sum(count) as counted from telemetry_1h where time = %1$L group by 1) buckets using (device_id)
             where readings > coalesce(counted, 0)$query$, suspect, suspect + interval '1 hour');
     end if;
     return suspect is not null;
