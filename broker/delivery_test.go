@@ -135,6 +135,7 @@ func TestClearingDoesNotOvertakeAMappedPublish(t *testing.T) {
 	s.reader.quiet(20 * time.Millisecond)
 	s.settle(t)
 	s.delivered(t, "21")
+	s.settle(t) // the empty payload ends the value
 	s.delivered(t, "")
 }
 

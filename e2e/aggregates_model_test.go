@@ -112,6 +112,16 @@ func (m *bucketModel) buckets(devices []*modelDevice, sensor string, from, to ti
 			if i+1 < len(list) {
 				until = list[i+1].at
 			}
+			past := slices.DeleteFunc(slices.Clone(list[:i+1]), func(p modelReading) bool {
+				return sensor == "temperature" && p.at.Before(d.bad) && r.at.After(d.bad) // the bad value is out of step
+			})
+			next := until
+			if sensor == "temperature" && r.at.Before(d.bad) && d.bad.Before(next) {
+				next = d.bad
+			}
+			if interval := modelInterval(past); interval > 0 && next.Sub(r.at) > 3*interval {
+				until = r.at.Add(interval)
+			}
 			for t := r.at; holds && t.Before(until) && (sensor != "temperature" || !t.Equal(d.bad)); t = t.Add(modelTick) {
 				if !t.Before(from) && (to.IsZero() || t.Before(to)) {
 					at(t).ticks = append(at(t).ticks, r)
@@ -123,6 +133,22 @@ func (m *bucketModel) buckets(devices []*modelDevice, sensor string, from, to ti
 		rows = append(rows, modelRow{sensor: sensor, start: start, values: all[start].values(m.Agg), readings: len(all[start].readings)})
 	}
 	return rows
+}
+
+// modelInterval returns the interval of a sensor that was periodic up to its last reading, or 0.
+func modelInterval(list []modelReading) time.Duration {
+	last := len(list) - 1
+	gap := func(i int) time.Duration { return list[i].at.Sub(list[i-1].at) }
+	gaps, repeated, varied := 1, false, false
+	for i := last; i >= 2 && gaps < 16 && 4*min(gap(i), gap(i-1)) > 3*max(gap(i), gap(i-1)); i-- {
+		gaps++
+		repeated = repeated || list[i].value == list[i-1].value
+		varied = varied || list[i].value != list[i-2].value
+	}
+	if gaps >= 3 && repeated || gaps == 16 && varied {
+		return gap(last)
+	}
+	return 0
 }
 
 // addGrowth follows a counter whose dips are below 2.

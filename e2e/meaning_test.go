@@ -265,7 +265,7 @@ func testTotals(t *testing.T) {
 	if out := s.run(0, "", "query steady noisy --agg integral"+period(day, 2*day)); strings.Contains(out, ",4") {
 		t.Errorf("a day within the outage has energy:\n%s", out)
 	}
-	from := time.Unix(start, 0).UTC().Format(time.RFC3339)
+	from := time.Unix(start, 0).UTC().Format("2006-01-02T15:04:05.000000Z")
 	s.run(0, "", "query moved --by site --agg sum"+period(0, day), "north,"+from+",kw,11\n", "south,"+from+",kw,100\n")
 	s.run(0, "", "query moved --by site --attributes-at now --agg sum"+period(0, day), "south,"+from+",kw,111\n")
 	if rows := strings.Count(s.run(0, "", "query steady --format csv"), "\n"); rows != 1+1440 {

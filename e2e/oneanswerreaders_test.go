@@ -279,7 +279,7 @@ func (r *answerRig) askRule(device string, s *answerSensor) (got, want float64, 
 		if err != nil {
 			return 0, want, err.Error()
 		}
-		if reason = strings.Join(result.Warnings, "; "); (result.Total > 0) != (margin < 0) {
+		if reason = strings.Join(result.Warnings, "; "); (result.Total > result.NoData) != (margin < 0) {
 			got = want + 2*margin
 		}
 	}

@@ -51,10 +51,10 @@ func testAPastTotalDoesNotChangeSilently(t *testing.T) {
 
 	post(t, o.node, `{"device_id":"moved","sensors":{"volts":230},"metadata":{"site":"bergen"}}`)
 	const moved = `device moved: its attribute "site" changed`
-	o.run(0, "", query, ",200\n", moved)
+	o.run(0, "", query+" --attributes-at now", ",200\n", moved)
 	o.run(0, "", query+` --where attributes.site="oslo"`, ",200\n", moved)
 	o.run(0, "", promQL, ",200\n", moved)
-	quiet(query+" --attributes-at reading", ",300\n")
+	quiet(query, ",300\n")
 
 	o.run(0, "", "device delete old --data --confirm")
 	quiet(query+" --attributes-at reading", ",200\n")

@@ -193,7 +193,7 @@ func TestTheGuideMovesAFleetAndBack(t *testing.T) {
 	g.step("device import")
 	r.recordHistory("plug-1", 10)
 	r.write("telegraf.lp", fmt.Sprintf("mqtt_consumer,host=collector,topic=tele/plug-2/SENSOR ENERGY_Count=-1 %d\n", time.Now().Add(-time.Hour).UnixNano()))
-	g.step("--no-publish")
+	g.step("telegraf.lp")
 	if r.values("plug-1", "ENERGY.Count")[-1] != 1 || r.values("plug-2", "ENERGY.Count")[-1] != 1 {
 		t.Error("the history has not joined the live series")
 	}

@@ -59,12 +59,12 @@ func TestHistoryIsKeptFromSubscribers(t *testing.T) {
 		node := (r.nodeCPU() - before) * 1e6 / readings
 		t.Logf("%s: %.1f µs of CPU per reading, %.1f in the import and %.1f in the node", route, importer+node, importer, node)
 	}
-	measure("--no-publish over MQTT", "a", "--no-publish")
+	measure("over MQTT", "a", "")
 	r.run(`sluice policy set open - <<<'rules: [{allow: [connect, subscribe], clients: "*", topics: "#"}]'`) // imports now use the API
-	measure("--no-publish over the API", "b", "--no-publish")
+	measure("over the API", "b", "--no-publish")
 
-	r.run(`printf 'time,device_id,t\n%s,last,1\n' "$START" | sluice import -`)
-	testenv.Eventually(t, "a plain import is published", func() bool { return strings.Contains(r.read("subscriber.log"), "devices/last/telemetry") }, 2*time.Minute)
+	r.run(`printf 'time,device_id,t\n%s,last,1\n' "$START" | sluice import - --publish`)
+	testenv.Eventually(t, "the last import is published", func() bool { return strings.Contains(r.read("subscriber.log"), "devices/last/telemetry") }, 2*time.Minute)
 	if n := strings.Count(r.read("subscriber.log"), "received PUBLISH"); n != 1 {
 		t.Errorf("the subscriber got %d messages, want only that of the plain import", n)
 	}

@@ -46,7 +46,7 @@ type MQTTConfig struct {
 	// clients. With 1, it is never held back. Use the same value on all nodes.
 	BusyShare float64 `yaml:"busy_share" range:"0.1 to 1"`
 	// Target commit latency under overload. Excess telemetry waits in the broker so that commands and alarms overtake it,
-	// at [some cost in throughput](../../pubsub/DESIGN.md#commands-under-overload). The effective target is at least twice the
+	// at [some cost in throughput](../../broker/pubsub/DESIGN.md#commands-under-overload). The effective target is at least twice the
 	// fastest commit.
 	CommitTarget time.Duration `yaml:"commit_target" range:"5ms to 5s" zero:"none"`
 }

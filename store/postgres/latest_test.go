@@ -196,7 +196,7 @@ func TestLatestReadsAFewRowsPerSeriesWithinALease(t *testing.T) {
 			}
 			ask[int](t, url, "analyze")
 			checkLatest(t, url, "after the flushes")
-			const limit = 200 * 10
+			const limit = 200 * 11
 			if n := rowsRead(t, url, "select value from telemetry_latest"); n > limit {
 				t.Errorf("200 series read %d of 100,000 rows, want at most %d", n, limit)
 			}

@@ -29,8 +29,14 @@ type Census struct {
 
 // Add takes in the census of other devices.
 func (c *Census) Add(d *Census) {
-	c.Fresh, c.Earlier, c.Control = c.Fresh.Plus(d.Fresh), c.Earlier.Plus(d.Earlier), c.Control.Plus(d.Control)
-	c.Proven, c.Pending, c.Absent, c.Failed, c.Told = c.Proven+d.Proven, c.Pending+d.Pending, c.Absent+d.Absent, c.Failed+d.Failed, c.Told+d.Told
+	c.Fresh = c.Fresh.Plus(d.Fresh)
+	c.Earlier = c.Earlier.Plus(d.Earlier)
+	c.Control = c.Control.Plus(d.Control)
+	c.Proven += d.Proven
+	c.Pending += d.Pending
+	c.Absent += d.Absent
+	c.Failed += d.Failed
+	c.Told += d.Told
 }
 
 // Suspect is a device that speaks against the firmware.

@@ -120,7 +120,8 @@ func (s *Service) newRecord(spec *jobspec.Spec) (*record, *catalog.Put, error) {
 	}
 	sum, now := sha256.Sum256(whole), s.now()
 	r := &record{state: state{Spec: *spec, Sum: hex.EncodeToString(sum[:16]), Named: len(spec.Targets.IDs), Created: now.UnixMicro()}}
-	r.Spec.Document, r.Spec.Targets.IDs, r.Closed = nil, nil, !nextOpening(&spec.Schedule, now).Equal(now)
+	r.Spec.Document, r.Spec.Targets.IDs = nil, nil
+	r.Closed = !nextOpening(&spec.Schedule, now).Equal(now)
 	if r.Spec.Targets.Empty() {
 		for _, id := range spec.Targets.IDs {
 			shard, err := s.shardOf(id)

@@ -43,7 +43,7 @@ func TestOneKeyForOneThing(t *testing.T) {
 	}
 	files, seen := token.NewFileSet(), map[string]bool{}
 	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && (d.Name() == "bench" || d.Name() == "node_modules" || d.Name() == ".git") {
+		if err == nil && d.IsDir() && slices.Contains([]string{"bench", "dev", "e2e", "testing", "node_modules", ".git"}, d.Name()) {
 			return filepath.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -236,6 +236,12 @@ func (d *decider) device() error {
 	return nil
 }
 
+// isReplacedDevice reports whether a column names the file's only device, to which --device-id gives another name.
+func (d *decider) isReplacedDevice(name string) bool {
+	i := slices.Index(d.names, name)
+	return d.f.DeviceID != "" && i >= 0 && nameIs(name, []string{"deviceid", "device"}) && !d.p.columns[i].varies()
+}
+
 // roundedID matches a long number that a spreadsheet has shortened, such as 8.61234E+14.
 var roundedID = regexp.MustCompile(`^[0-9][.,][0-9]+E\+[0-9]+$`)
 

@@ -45,7 +45,7 @@ func (f *File) detect() error {
 			f.texts = append(f.texts, i)
 		}
 	}
-	f.Notes, f.LeftOut = d.notes, append(f.LeftOut, d.left...)
+	f.Notes, f.LeftOut = d.notes, append(f.LeftOut, slices.DeleteFunc(d.left, d.isReplacedDevice)...)
 	for _, c := range d.times {
 		f.cover(&c.best().evidence)
 		f.dayFirst = c.best().readsDayFirst()
