@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -51,16 +53,23 @@ func (r *run) readMoves(ctx context.Context, cl *client.Client, into observed) e
 			continue
 		}
 		q := client.ReadingsQuery{
-			Devices: []string{id}, Sensor: moveSensor, Whole: true, Agg: []string{"min"},
+			Devices: []string{id}, Sensor: moveSensor, Whole: true, Agg: []string{"min", "max"},
 			By: []string{moveAttribute}, AttributesAt: "reading",
 		}
+		groups := map[int64]v1.GroupBucket{}
 		err = each(cl.GroupBuckets(ctx, q), func(b v1.GroupBucket) {
-			if place := b.Group[moveAttribute]; place == fmt.Sprint(int64(*b.Min)) {
-				into.add(key{moveKind, id, place}, present)
+			if place, err := strconv.ParseInt(b.Group[moveAttribute], 10, 64); err == nil {
+				groups[place] = b
 			}
 		})
 		if err != nil {
 			return err
+		}
+		for i, place := range slices.Sorted(maps.Keys(groups)) {
+			// The first place also has the readings of earlier moves that a rollback has undone.
+			if low, high := int64(*groups[place].Min), int64(*groups[place].Max); low == place || i == 0 && low < place && place <= high {
+				into.add(key{moveKind, id, fmt.Sprint(place)}, present)
+			}
 		}
 	}
 	return nil

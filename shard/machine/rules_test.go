@@ -509,7 +509,11 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 		}
 		m := randomRuleMessage(rnd, "d", now)
 		for _, x := range m.Readings {
-			points = append(points, store.Point{Time: now, Sensor: x.Sensor, Value: x.Value.Float64()})
+			p, key := store.Point{Time: now, Sensor: x.Sensor, Value: x.Value.Float64()}, telemetry.ParseKey(x.Sensor)
+			if number, ok := telemetry.NumberIn(key.Text); ok && slices.ContainsFunc(points, func(p store.Point) bool { return p.Sensor == key.Sensor }) {
+				p.Sensor, p.Value = key.Sensor, number.Float64() // the series keeps its type
+			}
+			points = append(points, p)
 		}
 		r.block(m)
 	}
