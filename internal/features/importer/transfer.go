@@ -122,6 +122,14 @@ func (r *run) item(ctx context.Context, it *item) error {
 		r.ledger.entries = append(r.ledger.entries, &entry{from: from, last: it.last, conn: -1, done: true, counts: c})
 		r.live(c)
 	}
+	conn := -1
+	if it.messages > 0 {
+		conn = r.connOf(it.device)
+		// An interruption here must leave the position before the row.
+		if err := r.room(ctx, conn, it.messages); err != nil {
+			return err
+		}
+	}
 	defer func() {
 		if r.inside = it.more; !it.more {
 			r.read = position{it.last, it.next}
@@ -143,10 +151,6 @@ func (r *run) item(ctx context.Context, it *item) error {
 	}
 	if r.inventory != nil && !r.src.Rereadable() {
 		r.inventory.add(it)
-	}
-	conn := r.connOf(it.device)
-	if err := r.room(ctx, conn, it.messages); err != nil {
-		return err
 	}
 	b := &r.batches[conn]
 	if b.entry == nil {
