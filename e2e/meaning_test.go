@@ -268,6 +268,11 @@ func testTotals(t *testing.T) {
 	from := time.Unix(start, 0).UTC().Format("2006-01-02T15:04:05.000000Z")
 	s.run(0, "", "query moved --by site --agg sum"+period(0, day), "north,"+from+",kw,11\n", "south,"+from+",kw,100\n")
 	s.run(0, "", "query moved --by site --attributes-at now --agg sum"+period(0, day), "south,"+from+",kw,111\n")
+	for _, group := range []string{"cold", "east"} {
+		s.run(0, "", "group add "+group+" moved")
+		time.Sleep(time.Second)
+	}
+	s.run(0, "", "query moved --by group --agg sum"+period(0, day), "cold,"+from+",kw,111\n", "east,"+from+",kw,111\n")
 	if rows := strings.Count(s.run(0, "", "query steady --format csv"), "\n"); rows != 1+1440 {
 		t.Errorf("a pipe gets %d lines of 1,441", rows)
 	}

@@ -170,6 +170,7 @@ var answerExempt = map[string]string{
 	"shard/query/devicescan":                           "is a source of scans",
 	"internal/server/backend":                          "replays messages that have come another way",
 	"internal/edge/fieldbus":                           "publishes JSON to the queue, like the input edge",
+	"internal/features/shadows/state":                  "publishes JSON to the intake, like the input http",
 	"internal/edge/monitor":                            "publishes alerts, not readings",
 }
 

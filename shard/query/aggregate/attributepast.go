@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sluice-iot/sluice/shard/device/attributes"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // attributePast completes the history of one device's attributes after another: the first value of an attribute also covers
@@ -13,6 +14,8 @@ type attributePast struct {
 	e   *evaluator
 	ids []string
 	use func(device int, from int64, values []string)
+
+	groups int // the index of the attribute with the groups, or -1
 
 	device int
 	times  []int64
@@ -56,6 +59,9 @@ func (p *attributePast) complete(attribute, width int) {
 	}
 	if distinct > 0 {
 		nearest = p.values[first]
+		if attribute == p.groups {
+			nearest = p.firstGroups(first, width)
+		}
 	}
 	for i := attribute; i < len(p.values); i += width {
 		switch v := &p.values[i]; {
@@ -70,6 +76,24 @@ func (p *attributePast) complete(attribute, width int) {
 			nearest = *v
 		}
 	}
+}
+
+// enrollmentMicros is the time within which additions to groups count as one, because each takes a request of its own.
+const enrollmentMicros = 3600e6
+
+// firstGroups returns the groups that a device joined at first, which begin at an index of values.
+func (p *attributePast) firstGroups(first, width int) string {
+	groups := p.values[first]
+	for i := first + width; i < len(p.values) && p.times[i/width]-enrollmentMicros < p.times[first/width]; i += width {
+		next := slices.Collect(telemetry.Items(p.values[i]))
+		for name := range telemetry.Items(groups) {
+			if !slices.Contains(next, name) {
+				return groups
+			}
+		}
+		groups = p.values[i]
+	}
+	return groups
 }
 
 func (p *attributePast) assume(value string) {

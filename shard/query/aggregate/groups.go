@@ -58,7 +58,7 @@ func (e *evaluator) periodsOf(ctx context.Context, ids []string) ([][]period, er
 	names := e.attributeNames()
 	out, shared := make([][]period, len(ids)), map[string][]period{}
 	var key []byte
-	past := attributePast{e: e, ids: ids}
+	past := attributePast{e: e, ids: ids, groups: slices.Index(names, telemetry.FleetGroup)}
 	past.use = func(device int, from int64, values []string) {
 		key = appendKey(key[:0], values)
 		constant := shared[string(key)]
