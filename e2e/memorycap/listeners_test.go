@@ -94,7 +94,7 @@ func drivers(t *testing.T, n *devcluster.Node) map[string]func(address string, i
 	overWebSocket := func(scheme string) func(string, int) {
 		return overMQTT(func(address string) (io.ReadWriteCloser, error) {
 			dialer := websocket.Dialer{TLSClientConfig: unverified, Subprotocols: []string{"mqtt"}}
-			conn, _, err := dialer.Dial(scheme+address+"/mqtt", nil) //nolint:bodyclose // the connection replaces it
+			conn, _, err := dialer.Dial(scheme+address+"/mqtt", nil)
 			return &messages{Conn: conn}, err
 		})
 	}

@@ -170,7 +170,7 @@ func (s *State) count(r *Report, q *Question, e *jobstate.Execution, w *watch) {
 	} else if why == "" {
 		why = "silent since " + stamp(d.Heard)
 	}
-	r.Suspects = append(r.Suspects, rolloutspec.Suspect{e.Device, why})
+	r.Suspects = append(r.Suspects, rolloutspec.Suspect{Device: e.Device, Why: why})
 }
 
 func failure(e *jobstate.Execution) string {
