@@ -94,6 +94,13 @@ func (s *series) noteSilence(end int64) {
 	}
 }
 
+// mayEndInOutage reports whether only the next number after the range can tell a late reading from an outage.
+func (s *series) mayEndInOutage() bool {
+	r, e := &s.rhythm, s.e
+	return e.To < e.Now && s.held.known && s.held.text == nil && s.maxHold == 0 && s.declared.Type == "" &&
+		r.isPeriodic() && e.To-r.last > r.gap && e.To-r.last <= silentGaps*r.gap
+}
+
 // assumeHold reports the first assumption about the held values of a series without a declared type.
 func (s *series) assumeHold(at int64, event, meaning string) {
 	e := s.e

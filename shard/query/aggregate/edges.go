@@ -228,10 +228,10 @@ func (b *batch) enterRange() {
 		s.edge, s.before, s.after = x, x.before, x.after
 		s.earlier = len(x.number) > 0 || b.states && slices.ContainsFunc(x.held, isGoodText)
 		s.count(x.counted)
-		s.rhythm = x.rhythm
 		if len(x.held) > 0 && len(x.number) > 0 {
 			s.hold(x.number[0].Time, nil, x.number[0].Value)
 		}
+		s.rhythm = x.rhythm // that number is out of order
 		for _, r := range x.held {
 			s.hold(r.Time, markedKey(r.Name), r.Value)
 		}
@@ -241,6 +241,16 @@ func (b *batch) enterRange() {
 // leaveRange completes the series of the current device.
 func (b *batch) leaveRange(ctx context.Context) error {
 	for _, s := range b.device.series {
+		if b.holds && s.edge != nil && s.mayEndInOutage() {
+			if err := b.lookAhead(ctx); err != nil {
+				return err
+			}
+			next := b.Now
+			if len(s.edge.ahead) > 0 {
+				next = s.edge.ahead[0].Time
+			}
+			s.noteSilence(min(next, s.retired))
+		}
 		if b.holds {
 			s.holdToEnd()
 		}
