@@ -87,7 +87,7 @@ func Increases(q *Question, s Series, add func(Point, int64, Term)) {
 	}
 }
 
-// Held contributes each good value, weighted by the seconds until the next reading of any quality.
+// Held contributes each good value, weighted by the seconds until the next reading of any quality, or until an outage.
 func Held(q *Question, s Series, add func(Point, int64, Term)) {
 	for i, p := range s {
 		end := q.To
@@ -96,6 +96,8 @@ func Held(q *Question, s Series, add func(Point, int64, Term)) {
 		}
 		if q.MaxHold > 0 {
 			end = min(end, p.Time+q.MaxHold)
+		} else if interval := s[:i+1].interval(); interval > 0 && (i+1 == len(s) || s[i+1].Time-p.Time > 3*interval) {
+			end = min(end, p.Time+interval)
 		}
 		for at := max(p.Time, q.From); at < end && !p.Bad; {
 			next := min(end, q.bucket(at)+q.Step)
@@ -103,6 +105,22 @@ func Held(q *Question, s Series, add func(Point, int64, Term)) {
 			at = next
 		}
 	}
+}
+
+// interval returns the last gap of a periodic series, as docs/reference/queries.md defines it, or 0.
+func (s Series) interval() int64 {
+	gap := func(i int) int64 { return s[i].Time - s[i-1].Time }
+	var repeated, varied bool
+	gaps := 1
+	for i := len(s) - 1; i >= 2 && gaps < 16 && 4*min(gap(i), gap(i-1)) > 3*max(gap(i), gap(i-1)); i-- {
+		gaps++
+		repeated = repeated || s[i].Value == s[i-1].Value
+		varied = varied || s[i].Value != s[i-2].Value
+	}
+	if gaps >= 3 && repeated || gaps == 16 && varied {
+		return gap(len(s) - 1)
+	}
+	return 0
 }
 
 // Samples contributes the value of a PromQL selector at the start of each bucket.

@@ -20,7 +20,7 @@ func cookbookAnswers(f ref.Fleet) map[string]check {
 	return map[string]check{
 		"Figures per local day":                 {want: matches(`01-22\S* temperature -20 -8 138 .* -20 -20 144 .* -20 -20 6$`)},
 		"A month in pandas":                     {script: pandasScript, want: pandasSummary(f)},
-		"Average by site":                       {want: table(f, firstDay(daily("temperature", ref.BySite, ref.Readings, ref.Mean)))},
+		"Average by site":                       {want: table(f, firstDay(daily("temperature", ref.BySiteAtReading, ref.Readings, ref.Mean)))},
 		"The ten warmest devices":               {want: topTen(f, firstDay(daily("temperature", ref.ByDevice, ref.Readings, ref.Percentile(100))))},
 		"Energy per day, across counter resets": {want: matches(`kwh 35.75 .* kwh 35.75$`)},
 		"From kW to kWh":                        {want: matches(`power 36$`)},

@@ -35,7 +35,7 @@ func bucketChecks(f ref.Fleet) []check {
 	}
 	limited := daily("running", ref.ByDevice, ref.Held, ref.Sum)
 	limited.MaxHold = 4 * ref.Hour
-	mean := daily("temperature", ref.BySite, ref.Readings, ref.Mean)
+	mean := daily("temperature", ref.BySiteAtReading, ref.Readings, ref.Mean)
 	const kolkata = ref.Start + ref.Day - 330*ref.Minute // midnight
 	return []check{
 		query("readings per device", each+"--agg count", daily("humidity", ref.ByDevice, ref.Readings, ref.Count)),
@@ -45,7 +45,7 @@ func bucketChecks(f ref.Fleet) []check {
 		query("integral per device", each+"--agg integral", daily("power", ref.ByDevice, ref.Held, ref.Integral)),
 		query("run time per device, second day only", each+"--agg duration:on", secondDay(daily("running", ref.ByDevice, ref.Held, ref.Sum))),
 		query("run time per device, with a hold limit", each+"--agg duration:on --max-hold 4h", limited),
-		query("time-weighted average by site", "--by site --step 1d --agg twa", daily("temperature", ref.BySite, ref.Held, ref.Mean)),
+		query("time-weighted average by site", "--by site --step 1d --agg twa", daily("temperature", ref.BySiteAtReading, ref.Held, ref.Mean)),
 		query("percentile by model", "--by model --step 1d --agg p95", daily("temperature", ref.ByModel, ref.Readings, ref.Percentile(95))),
 		query("local days by site", "--by site --step 1d --tz Europe/Berlin --agg avg", during(mean, ref.Start-ref.Hour, ref.End, ref.Day)),
 		query("local hours by site", "--by site --step 1h --tz Asia/Kolkata --agg avg", during(mean, kolkata, kolkata+ref.Day, ref.Hour)),
