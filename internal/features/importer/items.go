@@ -162,7 +162,7 @@ func (m *maker) chunk() (c chunk, more bool) {
 				if r.Timed && m.expired(r.Time) {
 					it.expired = len(r.Values)
 				}
-				it.bad = appendRounded(it.bad, r)
+				it.bad = appendUnstorable(appendRounded(it.bad, r), r)
 				m.seen.addRow(r)
 				data = m.message(data)
 				it.body = data[from:]
@@ -174,6 +174,18 @@ func (m *maker) chunk() (c chunk, more bool) {
 		}
 	}
 	return c, true
+}
+
+// appendUnstorable adds a reason for each text with a zero byte, which nodes acknowledge but do not store.
+func appendUnstorable(bad []string, r *datafile.Row) []string {
+	for i := range r.Values {
+		v := &r.Values[i]
+		var text string
+		if bytes.Contains(v.Text, []byte(`\u0000`)) && json.Unmarshal(v.Text, &text) == nil && strings.Contains(text, "\x00") {
+			bad = append(bad, fmt.Sprintf("%s the text %.40q contains a zero byte, and is not stored", v.Key, text))
+		}
+	}
+	return bad
 }
 
 func (m *maker) expired(micros int64) bool {
