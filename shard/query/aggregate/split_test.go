@@ -74,6 +74,37 @@ func (r *reference) bucket(id string, d *testDevice, sensor string, at int64) ma
 	return r.buckets[p]
 }
 
+// expiry returns the end of the value that a sensor reported at a time. The series are too short for the rule of 16 gaps.
+func (r *reference) expiry(d *testDevice, sensor string, at int64) int64 {
+	if r.MaxHold > 0 {
+		return at + r.MaxHold
+	}
+	var previous reading
+	var interval int64
+	steady, repeated, next := 0, false, r.Now
+	for _, x := range d.readings {
+		if telemetry.SensorOf(x.name) != sensor || x.time == previous.time {
+			continue
+		}
+		if x.time > at {
+			next = x.time
+			break
+		}
+		gap := x.time - previous.time
+		if similar(gap, interval) {
+			steady++
+			repeated = repeated || x.name == previous.name && (x.name != sensor || x.value == previous.value)
+		} else {
+			steady, repeated = 1, false
+		}
+		previous, interval = x, gap
+	}
+	if steady >= 3 && repeated && next-at > 3*interval {
+		return at + interval
+	}
+	return math.MaxInt64
+}
+
 func (r *reference) addSeries(id string, d *testDevice, sensor string) {
 	var inForce reading
 	highest := 0.0
@@ -92,7 +123,7 @@ func (r *reference) addSeries(id string, d *testDevice, sensor string) {
 				highest = max(highest, x.value)
 			}
 		}
-		if r.Holds() && inForce.name == sensor && (r.MaxHold == 0 || at < inForce.time+r.MaxHold) {
+		if r.Holds() && inForce.name == sensor && at < r.expiry(d, sensor, inForce.time) {
 			b := r.bucket(id, d, sensor, at)
 			if b["integral"] += inForce.value; inForce.value > 1030 {
 				b["duration:>1030"] += 3600
