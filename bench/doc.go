@@ -17,8 +17,7 @@
 // the local cluster, and simulate, the simulated devices, which `sluice dev` shows
 // too; faults, the fault table; sim and simnet, shards and a network in simulated
 // time; synth and nab, series that detectors are judged by; plan, the size of a
-// cluster for a fleet; guard, which stages have become slower; rivals; and for the
-// tests of other packages apitest, blocktest, brokertest, gossiptest, pgtest and tlstest.
+// cluster for a fleet; guard, which stages have become slower; and rivals.
 //
 //	res, err := bench.Run(ctx, bench.Load{Addrs: addrs, Connections: 50, Window: 16, Duration: 10 * time.Second})
 //	fmt.Println(res.Rate(), res.Latency.ValueAtQuantile(99))

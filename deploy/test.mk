@@ -29,7 +29,7 @@ SERIAL := ./shard ./internal/testing/simcluster ./wal ./shard/machine ./e2e/sim 
 UNIT    = $(SLOW) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(patsubst ./%,-e '/sluice/%$$',$(E2E) $(SLOW) $(SERIAL)))
 RACE := ./shard ./wal ./broker $(addprefix ./cluster/,mux raftgroup meta gossip detector) ./broker/pubsub ./broker/ingest ./shard/flush ./broker/poll ./internal/testing/testbin
 RACE += $(addprefix ./internal/edge/,queue local relay managed uplink) ./internal/features/sites
-RACE += $(addprefix ./store/,parquet archive postgres) ./api/client ./internal/server $(addprefix ./internal/server/,backend console)
+RACE += $(addprefix ./store/,parquet archive postgres) ./api/client ./internal/httpapi ./internal/console ./internal/control/coordinator ./e2e/api
 RACE += $(addprefix ./internal/features/alerts/,history notify) $(addprefix ./shard/query/,aggregate export querymem stream promql/engine)
 # The tests that make test left to make test-all (testenv.Extended).
 DEFERRED := $(CURDIR)/$(TEST_LOGS)/deferred

@@ -165,7 +165,7 @@ func TestBackendsOfAWSWorkWithAccessKeys(t *testing.T) {
 	wants(t, "a revoked key", out, "(UnauthorizedException)", "revoked")
 }
 
-// TestRoutesForDevicesCheckRoles complements the table of package api, which has no broker, for the routes that are open to devices.
+// TestRoutesForDevicesCheckRoles complements the table of e2e/api for the routes that are open to devices.
 func TestRoutesForDevicesCheckRoles(t *testing.T) {
 	testcluster.Simulate(t, testRoutesForDevicesCheckRoles)
 }

@@ -136,7 +136,7 @@ func TestEveryKindOfSettingHasAValidExample(t *testing.T) {
 		list := admin.open("/settings")
 		for _, k := range kinds {
 			if k.Description == "" || k.Guide == "" {
-				t.Errorf("settinghelp.yaml lacks the kind %s", k.Name)
+				t.Errorf("help.yaml lacks the kind %s", k.Name)
 			}
 			list.shows(k.Name + " " + k.Description)
 			editor := admin.open("/settings/edit?kind=" + k.Name)

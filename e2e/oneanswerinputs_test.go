@@ -29,7 +29,7 @@ type answerInput struct {
 func (in *answerInput) device() string { return "way-" + in.name }
 
 var answerInputs = []answerInput{
-	{"http", []string{"internal/protocol/httpingest", "broker/ingest", "internal/server"}, func(r *answerRig, device string) {
+	{"http", []string{"internal/protocol/httpingest", "broker/ingest", "internal/features/publish"}, func(r *answerRig, device string) {
 		post(r.t, r.node, strings.Join(r.messages(device), "\n"))
 	}},
 	{"export", nil, func(r *answerRig, device string) {

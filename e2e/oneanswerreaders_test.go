@@ -86,7 +86,7 @@ var answerReaders = []answerReader{
 		return got, sum, reason
 	}},
 	{name: "rule", code: []string{"internal/features/alerts/rules/replay.go"}, applies: func(s *answerSensor) bool { return !isState(s) }, needsReadings: true, ask: (*answerRig).askRule},
-	{name: "timeline", code: []string{"internal/server/states.go", "internal/server/statesexpired.go"}, applies: isState, ask: func(r *answerRig, device string, s *answerSensor) (got, _ float64, _ string) {
+	{name: "timeline", code: []string{"internal/features/query/states.go", "internal/features/query/statesexpired.go"}, applies: isState, ask: func(r *answerRig, device string, s *answerSensor) (got, _ float64, _ string) {
 		var list v1.StateIntervalList
 		reason := r.decode("/api/v1/devices/"+device+"/states?sensor="+s.name, &list)
 		for _, in := range list.States {
@@ -102,16 +102,16 @@ var answerReaders = []answerReader{
 	{name: "latest", applies: func(s *answerSensor) bool { return s.holds > 0 }, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		return float64(strings.Count(r.get("/api/v1/latest?devices="+device+"&sensor="+s.name), `"condition":"overdue"`)), 1, ""
 	}},
-	{name: "export", code: []string{"internal/server/export.go", "internal/server/exportscan.go", "shard/query/export"}, applies: isLevel, needsReadings: true, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "export", code: []string{"internal/features/query/export.go", "internal/features/query/exportscan.go", "shard/query/export"}, applies: isLevel, needsReadings: true, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		return r.highestOfCSV(r.sluice("", "export", device, "--sensor", s.name, "--include text,bad"), s)
 	}},
-	{name: "readings", code: []string{"internal/server/readings.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "readings", code: []string{"internal/features/query/readings.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		if r.expired { // it lists what is stored
 			return float64(strings.Count(r.get("/api/v1/devices/"+device+"/readings?format=csv&sensor="+s.name), "\n")), 1, ""
 		}
 		return r.highestOfCSV(r.get("/api/v1/devices/"+device+"/readings?format=csv&include=bad&sensor="+s.name), s)
 	}},
-	{name: "console plot", code: []string{"internal/server/expected.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
+	{name: "console plot", code: []string{"internal/features/query/expected.go"}, applies: isLevel, ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 		var plot struct{ Rows [][]v1.Float }
 		reason := r.decode("/devices/"+device+"/series?sensor="+s.name+"&limit=2000&"+r.period(0, s.length()), &plot)
 		got := math.Inf(-1)
@@ -120,7 +120,7 @@ var answerReaders = []answerReader{
 		}
 		return got, s.highest(), reason
 	}},
-	{name: "forecast", code: []string{"internal/server/forecastsource.go"}, applies: func(s *answerSensor) bool { return s.kind == sensor.Measurement }, needsReadings: true,
+	{name: "forecast", code: []string{"internal/features/query/forecastsource.go"}, applies: func(s *answerSensor) bool { return s.kind == sensor.Measurement }, needsReadings: true,
 		ask: func(r *answerRig, device string, s *answerSensor) (float64, float64, string) {
 			const afterFault = 47
 			var f v1.Forecast
@@ -159,16 +159,16 @@ var answerReaders = []answerReader{
 
 // answerExempt names the code that needs no row of its own, with the reason.
 var answerExempt = map[string]string{
-	"internal/server/backend/retention.go":             "counts stored rows",
-	"internal/server/bucketscursor.go":                 "encodes the cursor of query",
+	"internal/features/retention/changes.go":           "counts stored rows",
+	"internal/features/query/bucketscursor.go":         "encodes the cursor of query",
 	"internal/features/alerts/rules/backtestnodata.go": "looks only for the existence of readings",
 	"internal/features/retention/cleanup/silent.go":    "looks only for the existence of readings",
-	"internal/server/backend/ruleseed.go":              "passes its rows through interpret.Validity",
+	"internal/features/alerts/ruleseed.go":             "passes its rows through interpret.Validity",
 	"cmd/sluice/internal/modelcmd/history.go":          "passes its rows through interpret.Validity",
 	"anomaly/scoring/resume.go":                        "is given a reader from interpret.Validity",
 	"internal/features/models":                         "passes its rows through interpret.Validity, and publishes outputs without faults",
 	"shard/query/devicescan":                           "is a source of scans",
-	"internal/server/backend":                          "replays messages that have come another way",
+	"internal/features/quarantine":                     "replays messages that have come another way",
 	"internal/edge/fieldbus":                           "publishes JSON to the queue, like the input edge",
 	"internal/features/shadows/state":                  "publishes JSON to the intake, like the input http",
 	"internal/edge/monitor":                            "publishes alerts, not readings",

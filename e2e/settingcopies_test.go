@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/server/backend"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
 )
 
@@ -39,7 +39,7 @@ func testEverySettingAppliesToTheNextMessage(t *testing.T) {
 			eventuallyPrints(reader.t, reader.node, "retention list", "devices: 1, with 36 readings")
 		},
 	}
-	for _, kind := range backend.ShardCopies() {
+	for _, kind := range kinds.ShardCopies() {
 		run, listed := cases[kind.Name]
 		if !listed {
 			t.Errorf("add a case for %s", kind.Name)

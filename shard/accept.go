@@ -30,54 +30,49 @@ func (h *Host) Votes(id telemetry.ShardID) bool {
 }
 
 // Propose hands a request, or a block of telemetry, to the replica of a shard here. It never blocks, and done is
-// called once, as by Shard.Propose, with the response of the component.
-func (h *Host) Propose(id telemetry.ShardID, request []byte, done func(response []byte, err error)) {
+// called once, as by Shard.offer, with the response of the component.
+func (h *Host) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
 	s, ok := h.Shard(id)
 	if !ok {
-		go done(nil, &rpc.NotLeaderError{Shard: id})
+		go done(rpc.Answer{}, &rpc.NotLeaderError{Shard: id})
 		return
 	}
 	if why := s.filesAhead(); why != "" {
-		go done(nil, fmt.Errorf("%s: %w", why, rpc.ErrBusy))
+		go done(rpc.Answer{}, fmt.Errorf("%s: %w", why, rpc.ErrBusy))
 		return
 	}
-	request, inRound := cutRoundRequest(request)
-	if device.IsRequest(request) {
+	offered := proposal{data: p.Data, round: p.InRound, reply: func(v any, err error) { done(answerOf(v, err)) }}
+	if device.IsRequest(p.Data) {
 		var err error
-		if request, err = s.stamp(request); err != nil {
-			go done(nil, err)
+		if offered.data, err = s.stamp(p.Data); err != nil {
+			go done(rpc.Answer{}, err)
 			return
 		}
 	}
-	reply := func(v any, err error) { done(responseOf(v, err)) }
-	if inRound {
-		s.proposeInRound(request, reply)
-		return
-	}
-	s.Propose(request, reply)
+	s.offer(offered)
 }
 
-func responseOf(v any, err error) ([]byte, error) {
+func answerOf(v any, err error) (rpc.Answer, error) {
 	if err != nil {
-		return nil, err
+		return rpc.Answer{}, err
 	}
 	switch v := v.(type) {
 	case []byte:
-		return v, nil
+		return rpc.EncodedAnswer(v), nil
 	case readings.Result:
-		return v.Response(), nil
+		return rpc.BlockAnswer(v), nil
 	case error:
 		if errors.Is(v, machine.ErrSealed) {
-			return nil, fmt.Errorf("%w: %w", v, rpc.ErrBusy)
+			return rpc.Answer{}, fmt.Errorf("%w: %w", v, rpc.ErrBusy)
 		}
-		return nil, v
+		return rpc.Answer{}, v
 	}
-	return nil, fmt.Errorf("unexpected state machine response %T", v)
+	return rpc.Answer{}, fmt.Errorf("unexpected state machine response %T", v)
 }
 
 // Accept takes what another node proposes and replies with the encoded response. It never blocks.
 func (h *Host) Accept(group uint32, request []byte, reply func([]byte)) {
-	h.Propose(rpc.ShardOfGroup(group), request, func(body []byte, err error) {
-		reply(rpc.AppendResponse(nil, body, err))
+	h.Propose(rpc.ShardOfGroup(group), rpc.DecodeProposal(request), func(answer rpc.Answer, err error) {
+		reply(rpc.AppendResponse(nil, answer.Bytes(), err))
 	})
 }

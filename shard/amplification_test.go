@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/internal/machinetest"
@@ -67,7 +68,7 @@ func (s *steady) close(tb testing.TB) {
 // empty makes the state that of a replica that has applied nothing yet.
 func (s *steady) empty() {
 	s.fsm = &fsm{logs: s.log, applied: func(uint64, []anomalies.Event, session.Effects) {}}
-	s.machine = machinetest.New(machine.Config{Shard: 3, Detector: testDetector(), Log: s.fsm})
+	s.machine = machinetest.New(machine.Config{Shard: 3, Detector: testDetector(), Features: components.New, Log: s.fsm})
 }
 
 // message is one of a fleet whose values swing over the day and are noisy.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/route"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -63,7 +64,7 @@ func (c *testCluster) acknowledged(p *publisher, data []byte) uint64 {
 	var index uint64
 	eventually(c.t, "acknowledgement", func() bool {
 		ch := make(chan answer, 1)
-		c.nodes[int(p.seq)%3].router.Propose(1, data, func(b []byte, err error) { ch <- answer{resultOf(b), err} })
+		c.nodes[int(p.seq)%3].router.Propose(1, rpc.DecodeProposal(data), func(a rpc.Answer, err error) { ch <- answer{resultOf(a.Bytes()), err} })
 		a := <-ch
 		index = a.res.Index
 		return a.err == nil && a.res.Status == readings.StatusApplied

@@ -93,7 +93,7 @@ func (h *Host) seed(seed *Seed, snapshot io.Reader) error {
 		return fmt.Errorf("read snapshot back: %w", err)
 	}
 	defer func() { _ = written.Close() }() // read only
-	m := machine.New(machine.Config{Shard: seed.Shard, Detector: h.deps.Detector, Log: noLog{}, Dir: h.dir(seed.Shard)})
+	m := machine.New(machine.Config{Shard: seed.Shard, Detector: h.deps.Detector, Features: h.deps.Features, Log: noLog{}, Dir: h.dir(seed.Shard)})
 	defer m.Close()
 	if _, err := m.Restore(written, func(uint64) {}); err != nil {
 		return err

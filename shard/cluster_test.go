@@ -19,6 +19,7 @@ import (
 
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -293,7 +294,8 @@ func (n *testNode) start() {
 		MergeDelay: 2 * time.Millisecond, Flush: n.c.flush, Retain: Retain{For: n.c.retain},
 		Limits: Limits{SnapshotLogBytes: 32 << 10, TrailingLogs: 8, Gate: n.c.patience},
 	}, Deps{
-		Log: func(group uint32) Log { return gatedLog{n.log.Group(group), n.gate, &n.fullLog} }, Transport: trans, Ask: n.Call,
+		Features: components.New,
+		Log:      func(group uint32) Log { return gatedLog{n.log.Group(group), n.gate, &n.fullLog} }, Transport: trans, Ask: n.Call,
 		Stores: stores, Detector: testDetector(), Emit: func([]anomalies.Event) {}, Relay: func([]anomalies.Part) {}, Sessions: n.c.sessions,
 		Others:      earlier,
 		BadDisk:     n.slowDisk.Load,
@@ -494,7 +496,7 @@ func (p *publisher) send(data []byte) {
 			continue
 		}
 		ch := make(chan answer, 1)
-		n.router.Propose(p.id, data, func(b []byte, err error) { ch <- answer{resultOf(b), err} })
+		n.router.Propose(p.id, rpc.DecodeProposal(data), func(a rpc.Answer, err error) { ch <- answer{resultOf(a.Bytes()), err} })
 		last = <-ch
 		n.using.RUnlock()
 		if last.err == nil && last.res.Status == readings.StatusApplied && last.res.Outcomes == nil {

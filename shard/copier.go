@@ -32,7 +32,7 @@ type clusterSettings struct {
 	refresh func(context.Context) error
 }
 
-// clusterSettings uses Settings and Rules if the caller has no meta group.
+// clusterSettings uses Settings if the caller has no meta group.
 func (d *Deps) clusterSettings() clusterSettings {
 	if d.Meta != nil {
 		return clusterSettings{copies: d.Copies, state: d.Meta.State, refresh: d.Meta.Sync}
@@ -42,10 +42,6 @@ func (d *Deps) clusterSettings() clusterSettings {
 	if settings := d.Settings; settings != nil {
 		source := func(*meta.State) *detection.Settings { return settings() }
 		c.copies = append(c.copies, detectorCopy(func() func(*meta.State) *detection.Settings { return source }))
-	}
-	if rules := d.Rules; rules != nil {
-		c.copies = append(c.copies, ruleCopy(func(*meta.State) (map[string]string, uint64) { return rules.Documents() }))
-		c.refresh = rules.Refresh
 	}
 	return c
 }
@@ -58,7 +54,7 @@ type copier struct {
 	propose func(ctx context.Context, request []byte) error
 
 	term     uint64
-	planners []planner // of the copies, in that term
+	planners []Planner // of the copies, in that term
 	retryAt  time.Time
 	// detectorError is why the shard lacks the settings of the detectors, or nil. Any goroutine may read it.
 	detectorError atomic.Pointer[string]
@@ -68,9 +64,9 @@ type copier struct {
 func (c *copier) step(ctx context.Context, term uint64, now time.Time) {
 	if term != c.term || c.planners == nil {
 		c.term = term
-		c.planners = make([]planner, len(c.copies))
+		c.planners = make([]Planner, len(c.copies))
 		for i, kind := range c.copies {
-			c.planners[i] = kind.plan(c.machine)
+			c.planners[i] = kind.Plan(c.machine)
 		}
 	}
 	if now.Before(c.retryAt) {
@@ -105,11 +101,11 @@ func (c *copier) refreshState(ctx context.Context, now time.Time) error {
 	return err
 }
 
-func (c *copier) update(ctx context.Context, kind *Copy, plan planner) error {
+func (c *copier) update(ctx context.Context, kind *Copy, plan Planner) error {
 	for began := time.Now(); ; {
 		requests := plan(c.state())
-		err := c.proposeAll(ctx, requests, kind.parallel)
-		if err != nil || len(requests) == 0 || !kind.stepwise || time.Since(began) >= stepwiseSlice {
+		err := c.proposeAll(ctx, requests, kind.Parallel)
+		if err != nil || len(requests) == 0 || !kind.Stepwise || time.Since(began) >= stepwiseSlice {
 			return err
 		}
 	}

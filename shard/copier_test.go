@@ -11,7 +11,7 @@ import (
 )
 
 func TestCopierWithoutAQuorumProposesNothingAndRetriesLater(t *testing.T) {
-	kind := &Copy{Name: detectorCopyName, plan: planOf([]byte("change"))}
+	kind := &Copy{Name: detectorCopyName, Plan: planOf([]byte("change"))}
 	refreshErr := errors.New("no quorum")
 	refreshes, proposals := 0, 0
 	c := &copier{logger: quiet()}
@@ -38,8 +38,8 @@ func TestCopierWithoutAQuorumProposesNothingAndRetriesLater(t *testing.T) {
 	}
 }
 
-func planOf(requests ...[]byte) func(*machine.Machine) planner {
-	return func(*machine.Machine) planner {
+func planOf(requests ...[]byte) func(*machine.Machine) Planner {
+	return func(*machine.Machine) Planner {
 		return func(*meta.State) [][]byte { return requests }
 	}
 }

@@ -4,12 +4,9 @@ import (
 	"maps"
 
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
-	"github.com/sluice-iot/sluice/internal/features/hold"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
-	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/keeping"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -23,14 +20,14 @@ type Copy struct {
 	// Check shows whether a shard has the copy. It is nil if the status of the shard shows that.
 	Check *CopyCheck
 
-	// plan returns a planner for one term of one shard.
-	plan func(*machine.Machine) planner
-	// parallel is set if the requests may be applied in any order, and stepwise if each one leads to further ones.
-	parallel, stepwise bool
+	// Plan returns a Planner for one term of one shard.
+	Plan func(*machine.Machine) Planner
+	// Parallel is set if the requests may be applied in any order, and Stepwise if each one leads to further ones.
+	Parallel, Stepwise bool
 }
 
-// planner returns the requests that bring a shard up to date. It does not block.
-type planner func(*meta.State) [][]byte
+// Planner returns the requests that bring a shard up to date. It does not block.
+type Planner func(*meta.State) [][]byte
 
 // CopyCheck is a query whose answer follows from the state of the meta group.
 type CopyCheck struct {
@@ -39,23 +36,8 @@ type CopyCheck struct {
 	Answer    func(*meta.State) []byte
 }
 
-// HoldCopy is the hold after a restore or rollback. It is released in steps.
-var HoldCopy = &Copy{
-	Name:      "hold",
-	Documents: []string{hold.Name},
-	stepwise:  true,
-	plan: func(m *machine.Machine) planner {
-		return func(state *meta.State) [][]byte {
-			return requestIf(m.HoldRequest(holdOf(state)))
-		}
-	},
-}
-
-func holdOf(state *meta.State) hold.Record {
-	return hold.Parse(state.Settings[hold.Name].Texts[hold.Name])
-}
-
-func requestIf(request []byte) [][]byte {
+// RequestIf returns a list with the request, or nil for nil.
+func RequestIf(request []byte) [][]byte {
 	if request == nil {
 		return nil
 	}
@@ -75,9 +57,9 @@ var DetectorCopy = detectorCopy(func() func(*meta.State) *detection.Settings {
 	}
 })
 
-// detectorCopy calls newSource for each planner. A source returns nil, or the same pointer while the settings are the same.
+// detectorCopy calls newSource for each Planner. A source returns nil, or the same pointer while the settings are the same.
 func detectorCopy(newSource func() func(*meta.State) *detection.Settings) *Copy {
-	plan := func(m *machine.Machine) planner {
+	plan := func(m *machine.Machine) Planner {
 		source := newSource()
 		var applied *detection.Settings
 		return func(state *meta.State) [][]byte {
@@ -92,7 +74,7 @@ func detectorCopy(newSource func() func(*meta.State) *detection.Settings) *Copy 
 			return requests
 		}
 	}
-	return &Copy{Name: detectorCopyName, Documents: []string{detection.Kind}, plan: plan, parallel: true}
+	return &Copy{Name: detectorCopyName, Documents: []string{detection.Kind}, Plan: plan, Parallel: true}
 }
 
 const detectorCopyName = "detectors"
@@ -116,9 +98,9 @@ var DeclarationCopy = &Copy{
 		Query:     sensor.DigestQuery(),
 		Answer:    func(state *meta.State) []byte { return sensor.Digest(declarationsOf(state), state.Meanings()) },
 	},
-	plan: func(m *machine.Machine) planner {
+	Plan: func(m *machine.Machine) Planner {
 		return func(state *meta.State) (requests [][]byte) {
-			requests = requestIf(meaningsRequest(state, m))
+			requests = RequestIf(meaningsRequest(state, m))
 			if texts := declarationsOf(state); !maps.Equal(texts, m.SensorDocuments()) {
 				requests = append(requests, sensor.Request(texts))
 			}
@@ -140,7 +122,7 @@ var RetentionCopy = &Copy{
 		Query:     keeping.RulesQuery(),
 		Answer:    func(state *meta.State) []byte { return []byte(retentionOf(state)) },
 	},
-	plan: func(m *machine.Machine) planner {
+	Plan: func(m *machine.Machine) Planner {
 		return func(state *meta.State) [][]byte {
 			if text := retentionOf(state); text != m.RetentionRules() {
 				return [][]byte{keeping.RulesRequest(text)}
@@ -152,38 +134,4 @@ var RetentionCopy = &Copy{
 
 func retentionOf(state *meta.State) string {
 	return state.Settings[keeping.Settings].Texts[keeping.Settings]
-}
-
-// RuleCopy is the alert rules.
-var RuleCopy = ruleCopy(func(state *meta.State) (map[string]string, uint64) {
-	documents := state.Settings[health.Settings]
-	return documents.Texts, documents.Version
-})
-
-// ruleCopy takes a source of the documents, and of a number that changes with them.
-func ruleCopy(source func(*meta.State) (map[string]string, uint64)) *Copy {
-	plan := func(m *machine.Machine) planner {
-		// The rules of the shard were equal to those of the cluster at these values.
-		var equalSet rules.Set
-		var equalVersion uint64
-		return func(state *meta.State) [][]byte {
-			texts, version := source(state)
-			has := m.Rules()
-			if has == equalSet && version == equalVersion {
-				return nil
-			}
-			request := has.Next(texts)
-			if request == nil {
-				equalSet = has
-				equalVersion = version
-			}
-			return requestIf(request)
-		}
-	}
-	answer := func(state *meta.State) []byte {
-		texts, _ := source(state)
-		return []byte(rules.Digest(rules.Valid(texts)))
-	}
-	check := &CopyCheck{Component: rules.Kind, Query: rules.DigestQuery(), Answer: answer}
-	return &Copy{Name: "rules", Documents: []string{health.Settings}, Check: check, plan: plan}
 }

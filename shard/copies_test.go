@@ -7,9 +7,10 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
+	"github.com/sluice-iot/sluice/internal/features/components"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -30,13 +31,13 @@ func (g *laggingGroup) Sync(context.Context) error {
 func TestLeaderWithAnOldMetaStateUndoesNothing(t *testing.T) {
 	type versions struct{ name, old, latest string }
 	documents := map[string]versions{
-		"hold":         {hold.Name, hold.Record{Since: 1}.Text(), hold.Record{Since: 2}.Text()},
+		"hold":         {holdstate.Name, holdstate.Record{Since: 1}.Text(), holdstate.Record{Since: 2}.Text()},
 		"retention":    {"retention", `[{"keep":"30d"}]`, `[{"keep":"60d"}]`},
 		"rules":        {"hot", `{"condition":"t > 1","severity":50}`, `{"condition":"t > 2","severity":50}`},
 		"detectors":    {detection.Document, `{"alarms_per_device_month":3}`, `{"alarms_per_device_month":4}`},
 		"declarations": {"level", `{"sensor":"t","min":1}`, `{"sensor":"t","min":2}`},
 	}
-	for _, kind := range backend.ShardCopies() {
+	for _, kind := range kinds.ShardCopies() {
 		t.Run(kind.Name, func(t *testing.T) {
 			texts, ok := documents[kind.Name]
 			if !ok {
@@ -47,7 +48,7 @@ func TestLeaderWithAnOldMetaStateUndoesNothing(t *testing.T) {
 				return &meta.State{Feature: feature.Latest, Settings: map[string]meta.Documents{kind.Documents[0]: changed}}
 			}
 			old, latest := state(1, texts.old), state(2, texts.latest)
-			m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})
+			m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 			var applying sync.Mutex
 			index := uint64(0)
 			apply := func(entry []byte) error {

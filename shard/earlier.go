@@ -16,7 +16,7 @@ func levelSteps(level uint32) []uint32 { return []uint32{min(level, feature.Mana
 // has the cluster's rules, because their documents withhold the actions that the end of a meaning would change.
 func meaningsRequest(state *meta.State, m *machine.Machine) []byte {
 	set := state.Meanings()
-	if set == m.Meanings() || m.Rules().Next(state.Settings[health.Settings].Texts) != nil {
+	if set == m.Meanings() || !m.HasRules(state.Settings[health.Settings].Texts) {
 		return nil
 	}
 	return machine.MeaningsRequest(set)

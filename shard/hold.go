@@ -2,22 +2,30 @@ package shard
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
-	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
-	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
+	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/shard/device"
-	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 // firstClaimTimeout is how long devices wait after a restart of the cluster for a database that could reveal a rollback.
 const firstClaimTimeout = time.Second
 
+// HoldPolicy connects the shards to the hold of the cluster. The zero value disables holds.
+type HoldPolicy struct {
+	// Begin begins a hold, unless one covers a rollback that was detected at a time.
+	Begin func(ctx context.Context, detected time.Time) error
+	// Withholds lists the components that must not serve devices before their shard has begun the hold.
+	Withholds []device.Kind
+	// Active reports whether the cluster has a hold. It must not block.
+	Active func(*meta.State) bool
+}
+
 // holdWatch is what a replica knows of rollbacks.
 type holdWatch struct {
-	rolledBack func(ctx context.Context, detected time.Time) error // see Deps
+	HoldPolicy
 
 	// compared is set once the replica has followed another leader, or has tried to compare its log with the database.
 	compared atomic.Bool
@@ -34,18 +42,18 @@ func (s *Shard) noteLeader() {
 
 // awaitsHold reports whether a component must not serve devices yet, because the shard may be about to begin a hold.
 func (s *Shard) awaitsHold(kind device.Kind) bool {
-	if kind != commandstate.Kind && kind != jobstate.Kind && kind != shadowstate.Kind && kind != session.Kind {
+	if !slices.Contains(s.hold.Withholds, kind) {
 		return false
 	}
-	if s.hold.rolledBack == nil || s.hold.compared.Load() {
+	if s.hold.compared.Load() {
 		return false
 	}
-	return s.claims.store != nil || holdOf(s.copier.state()).Before() != 0
+	return s.claims.store != nil || s.hold.Active(s.copier.state())
 }
 
 // checkRollback reports a rollback that the database has revealed. The cluster then begins a hold.
 func (s *Shard) checkRollback(ctx context.Context, now time.Time) {
-	if s.hold.rolledBack == nil || now.Before(s.hold.after) {
+	if s.hold.Begin == nil || now.Before(s.hold.after) {
 		return
 	}
 	if !s.hold.compared.Load() {
@@ -66,7 +74,7 @@ func (s *Shard) reportRollback(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshRetry)
 	defer cancel()
-	if err := s.hold.rolledBack(ctx, c.loss.Detected); err != nil {
+	if err := s.hold.Begin(ctx, c.loss.Detected); err != nil {
 		return err
 	}
 	s.hold.reported = c.loss.Detected

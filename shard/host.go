@@ -19,13 +19,13 @@ import (
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
 	"github.com/sluice-iot/sluice/cluster/serverid"
 	"github.com/sluice-iot/sluice/cluster/settings"
-	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/memory"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/erase"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/query"
 	"github.com/sluice-iot/sluice/shard/query/promql/engine"
@@ -184,14 +184,15 @@ type Deps struct {
 	// Meta has the settings of the cluster, of which the leaders keep Copies in their shards. It may be nil.
 	Meta   settings.Group
 	Copies []*Copy
-	// RolledBack begins a hold, unless one covers a rollback that was detected at a time. nil disables holds.
-	RolledBack func(ctx context.Context, detected time.Time) error
+	Hold   HoldPolicy
+	// Features creates the replicated state of features in each shard.
+	Features extension.Factory
+	// Streams answer the kinds of streamed queries that belong to features.
+	Streams map[rpc.StreamKind]func(context.Context, Stream) error
 	// Settings are those of the detectors for all shards; nil while they are not known. It must not block, and is used only without Meta.
 	Settings func() *detection.Settings
 	// HealthRules are those of the cluster; nil before it has had any. It must not block.
 	HealthRules func() *health.Rules
-	// Rules has the rules on readings. It may be nil, and is used only without Meta.
-	Rules rules.Source
 	// Paused reports whether the number of shards is changing. Leaders let no timer of a device end then, which could bring about
 	// notices. nil: never. It must not block.
 	Paused func() bool
@@ -415,7 +416,7 @@ func (h *Host) open(r Replica) error {
 	s, err := openShard(h.logger, h.metrics, cfg, replicaDeps{
 		log: log, stores: h.deps.Stores, det: h.deps.Detector, groups: h.groups, spec: h.raftSpec(hs, r.Shard), chunks: h.chunks,
 		emit: h.deps.Emit, parts: h.deps.Relay, hasWebhook: h.deps.HasWebhook, onLead: h.leads, leading: h.deps.Leading, flushes: h.flushes, pressure: &h.pressure, turns: h.turns, merges: h.merges, sessions: h.deps.Sessions, feature: h.deps.Feature, settings: h.deps.clusterSettings(),
-		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, memoryQuota: h.deps.MemoryQuota, rolledBack: h.deps.RolledBack, paused: h.deps.Paused, others: h.deps.Others,
+		rules: h.deps.HealthRules, memoryRoom: h.memoryRoom, memoryQuota: h.deps.MemoryQuota, hold: h.deps.Hold, features: h.deps.Features, paused: h.deps.Paused, others: h.deps.Others,
 		layout: h.deps.Layout, trace: h.deps.Trace, storedUpTo: h.deps.StoredUpTo,
 	})
 	if err != nil {

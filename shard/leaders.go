@@ -3,11 +3,13 @@ package shard
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -137,4 +139,15 @@ func (h *Host) Leadership() (out Leadership) {
 		}
 	}
 	return out
+}
+
+// Led yields the machines of the shards that this node leads, each with the time in microseconds.
+func (h *Host) Led() iter.Seq2[*machine.Machine, int64] {
+	return func(yield func(*machine.Machine, int64) bool) {
+		for _, s := range h.all() {
+			if s.raft.State() == raft.Leader && !yield(s.machine, s.clock.Micros(time.Now())) {
+				return
+			}
+		}
+	}
 }

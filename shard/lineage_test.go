@@ -399,7 +399,7 @@ func TestLogThatIsOlderThanItsFilesAcknowledgesNothing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	refused := make(chan error, 1)
-	n.host.Propose(0, encode(t, block.Header{Origin: "n7.0000000f", Epoch: 1, Seq: seq + 1}, a.message(0)), func(_ []byte, err error) { refused <- err })
+	n.host.Propose(0, rpc.Proposal{Data: encode(t, block.Header{Origin: "n7.0000000f", Epoch: 1, Seq: seq + 1}, a.message(0))}, func(_ rpc.Answer, err error) { refused <- err })
 	select {
 	case err := <-refused:
 		if !errors.Is(err, rpc.ErrBusy) {

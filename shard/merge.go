@@ -25,7 +25,7 @@ const (
 type blockBatch struct {
 	mu              sync.Mutex // also keeps the blocks of an origin in order on their way to Shard.proposals
 	blocks          []proposal
-	requests        []proposal // see RoundRequest
+	requests        []proposal // of a common round
 	origins         []string
 	messages, bytes int
 	scheduled       bool // the node's mergeTimer will close the batch
@@ -34,10 +34,16 @@ type blockBatch struct {
 	lastArrival time.Time
 }
 
-// collect takes a proposal if it is a block that may be merged, or that must stay behind such blocks.
+// collect takes a proposal if it belongs to a common round, is a block that may be merged, or must stay behind such blocks.
 func (s *Shard) collect(p proposal) bool {
-	if s.merges == nil || machine.Kind(p.data) != machine.EntryBlock {
+	if s.merges == nil {
 		return false
+	}
+	if machine.Kind(p.data) != machine.EntryBlock {
+		if p.round {
+			s.collectRequest(p)
+		}
+		return p.round
 	}
 	h, err := block.ParseHeader(p.data)
 	if err != nil || h.Namespace != device.Namespace || h.Shard != s.id {
@@ -68,6 +74,18 @@ func (s *Shard) collect(p proposal) bool {
 		s.merges.schedule(s)
 	}
 	return true
+}
+
+// collectRequest appends a request after the delay of the node's mergeTimer.
+func (s *Shard) collectRequest(p proposal) {
+	b := &s.batch
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.requests = append(b.requests, p)
+	if !b.scheduled {
+		b.scheduled = true
+		s.merges.schedule(s)
+	}
 }
 
 // closeBatch is called by the mergeTimer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/route"
+	"github.com/sluice-iot/sluice/shard/rpc"
 )
 
 // TestABatchGoesToTheNextLeaderAndIsAppliedOnce: the leader has applied it, its answer
@@ -34,7 +35,7 @@ func TestABatchGoesToTheNextLeaderAndIsAppliedOnce(t *testing.T) {
 	}
 	submit := func() chan outcome {
 		ch := make(chan outcome, 1)
-		from.router.Propose(0, session.Request(batch), func(answer []byte, err error) { ch <- outcome{answer, err} })
+		from.router.Propose(0, rpc.Proposal{Data: session.Request(batch)}, func(answer rpc.Answer, err error) { ch <- outcome{answer.Bytes(), err} })
 		return ch
 	}
 	first := submit()

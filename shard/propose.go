@@ -10,20 +10,17 @@ import (
 
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/rpc"
-	"github.com/sluice-iot/sluice/telemetry/block"
 )
 
-// Propose hands an entry to the log of this shard. reply is called exactly once,
-// never on the caller's goroutine before Propose returns, with the state
+// offer hands an entry to the log of this shard. Its reply is called exactly once,
+// never on the caller's goroutine before offer returns, with the state
 // machine's answer or with an error after which the entry's fate is unknown
 // (except for rpc.NotLeaderError and rpc.ErrBusy: those are certain). It never blocks.
-func (s *Shard) Propose(data []byte, reply func(any, error)) {
+func (s *Shard) offer(p proposal) {
 	if s.raft.State() != raft.Leader {
-		go reply(nil, s.notLeader())
+		go p.reply(nil, s.notLeader())
 		return
 	}
-	p := proposal{reply: reply}
-	p.data, p.round = block.CutRound(data)
 	if !s.collect(p) {
 		s.enqueue(p)
 	}
@@ -127,7 +124,7 @@ func (s *Shard) Call(ctx context.Context, data []byte) (any, error) {
 		err error
 	}
 	ch := make(chan answer, 1)
-	s.Propose(data, func(v any, err error) { ch <- answer{v, err} })
+	s.offer(proposal{data: data, reply: func(v any, err error) { ch <- answer{v, err} }})
 	select {
 	case a := <-ch:
 		if err, ok := a.v.(error); ok && a.err == nil {

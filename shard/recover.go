@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/snapfile"
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -43,16 +44,18 @@ type Stopped struct {
 	// Damage says why the replica cannot be started, nil if it can.
 	Damage error
 
-	logger *slog.Logger
-	log    Log
-	dir    string
-	server raft.Server
+	logger   *slog.Logger
+	log      Log
+	dir      string
+	features extension.Factory
+	server   raft.Server
 }
 
 // ReadStopped reads the replica of a shard. dir is HostConfig.Dir, self the peer id of the node.
-func ReadStopped(logger *slog.Logger, dir, self string, id telemetry.ShardID, log Log) (*Stopped, error) {
+func ReadStopped(logger *slog.Logger, dir, self string, id telemetry.ShardID, log Log, features extension.Factory) (*Stopped, error) {
 	h := Host{cfg: HostConfig{Dir: dir}}
-	s := &Stopped{Shard: id, logger: logger.With("shard", id), log: log, dir: h.dir(id), server: raft.Server{ID: raft.ServerID(self), Address: raft.ServerAddress(self)}}
+	s := &Stopped{Shard: id, logger: logger.With("shard", id), log: log, dir: h.dir(id), features: features}
+	s.server = raft.Server{ID: raft.ServerID(self), Address: raft.ServerAddress(self)}
 	if _, err := os.Stat(h.retirementFile(id)); !errors.Is(err, fs.ErrNotExist) {
 		return s, err // it has left, and is deleted at the next start
 	}
@@ -113,7 +116,7 @@ func (s *Stopped) read() error {
 }
 
 func (s *Stopped) machine() *machine.Machine {
-	return machine.New(machine.Config{Shard: s.Shard, Detector: anomaly.New(anomaly.DefaultParams()), Log: noLog{}, Dir: s.dir})
+	return machine.New(machine.Config{Shard: s.Shard, Detector: anomaly.New(anomaly.DefaultParams()), Features: s.features, Log: noLog{}, Dir: s.dir})
 }
 
 // noLog is for a machine that keeps what a snapshot brings.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store/parquet"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -20,7 +21,7 @@ func (n *testNode) offline(f func(*Stopped) error) {
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	s, err := ReadStopped(quiet(), filepath.Join(n.dir, "shards"), n.peer, 0, log.Group(rpc.GroupOf(0)))
+	s, err := ReadStopped(quiet(), filepath.Join(n.dir, "shards"), n.peer, 0, log.Group(rpc.GroupOf(0)), components.New)
 	if err == nil {
 		err = f(s)
 	}

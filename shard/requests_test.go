@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -17,7 +18,7 @@ import (
 
 func TestManySmallRequestsCallForASnapshot(t *testing.T) {
 	f := &fsm{logs: raft.NewInmemCommitTrackingStore(), applied: func(uint64, []anomalies.Event, session.Effects) {}}
-	f.machine = machinetest.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Log: f})
+	f.machine = machinetest.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: f})
 	index := uint64(0)
 	apply := func(n int, request []byte) {
 		for range n {

@@ -23,6 +23,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query"
@@ -223,7 +224,8 @@ type replicaDeps struct {
 
 	memoryRoom  func(telemetry.ShardID) (memory.Room, bool)
 	memoryQuota func(kind string) memory.Quota
-	rolledBack  func(context.Context, time.Time) error
+	hold        HoldPolicy
+	features    extension.Factory
 	storedUpTo  func(telemetry.ShardID) uint64
 }
 
@@ -248,7 +250,8 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 		return nil, err
 	}
 	s.machine = machine.New(machine.Config{
-		Shard: cfg.id, Detector: deps.det, Log: s.fsm, Dir: cfg.snapshots, Retain: deps.stores.Shared != nil, History: deps.stores.Shared != nil, Observer: observer,
+		Shard: cfg.id, Detector: deps.det, Features: deps.features, Log: s.fsm, Dir: cfg.snapshots,
+		Retain: deps.stores.Shared != nil, History: deps.stores.Shared != nil, Observer: observer,
 	})
 	s.fsm.machine, s.fsm.retainFrom = s.machine, s.retainFrom
 	s.flush = deps.flushes.Flusher(cfg.id, s.machine, s)
@@ -263,7 +266,7 @@ func openShard(logger *slog.Logger, m *metrics, cfg replicaConfig, deps replicaD
 	s.claims.turn, s.flush.Claim = make(chan struct{}, 1), s.claim
 	s.layout, s.storedUpTo = deps.layout, deps.storedUpTo
 	s.copier = copier{clusterSettings: deps.settings, logger: logger, machine: s.machine, propose: s.request}
-	s.hold.rolledBack = deps.rolledBack
+	s.hold.HoldPolicy = deps.hold
 	s.memory.room = deps.memoryRoom
 	s.memory.quota = deps.memoryQuota
 	s.fsm.began, s.fsm.replacing = s.storeTimeline, s.positions.replace

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/machine"
+	"github.com/sluice-iot/sluice/shard/query"
 	"github.com/sluice-iot/sluice/shard/query/export"
 	"github.com/sluice-iot/sluice/shard/query/stream"
 	"github.com/sluice-iot/sluice/shard/rpc"
@@ -12,6 +14,17 @@ import (
 	"github.com/sluice-iot/sluice/store/rangecache"
 	"github.com/sluice-iot/sluice/telemetry"
 )
+
+// Stream is a request that a feature answers with frames, after the shard has proved its leadership.
+type Stream struct {
+	Request []byte
+	Machine *machine.Machine
+	Rows    *query.Reader
+	// Write sends a frame, and may wait for the client.
+	Write func(frame []byte) error
+	// Admit waits for the turn of a query that reads so many devices. The turn must end before Write is called.
+	Admit func(ctx context.Context, devices int) (release func(), err error)
+}
 
 // streamQuery is a request that a shard answers with frames.
 type streamQuery struct {
@@ -26,23 +39,22 @@ type streamQuery struct {
 func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 	ctx = rangecache.BeforeRequest(ctx, func(ctx context.Context) error { return q.turn.enterTier(ctx, q.host.tierQueries) })
 	switch kind {
-	case rpc.StreamAlerts:
-		return q.rows.ServeAlerts(ctx, q.request, q.out.Write)
 	case rpc.StreamAttributes:
 		return export.ServeNames(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
 	case rpc.StreamExport:
 		return export.Serve(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
-	case rpc.StreamBacktest:
-		return q.backtest(ctx)
 	case rpc.StreamBuckets:
 		return q.buckets(ctx)
 	case rpc.StreamScan:
 		return q.rows.ServeScan(ctx, q.request, q.out.Write)
 	case rpc.StreamPromQL:
 		return q.promQL(ctx)
-	default:
+	}
+	serve := q.host.deps.Streams[kind]
+	if serve == nil {
 		return fmt.Errorf("stream %q: %w", kind, rpc.ErrVersion)
 	}
+	return serve(ctx, Stream{Request: q.request, Machine: q.machine, Rows: q.rows, Write: q.out.Write, Admit: q.admit})
 }
 
 func (h *Host) respondStream(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {

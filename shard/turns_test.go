@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/background"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/session"
@@ -22,7 +23,7 @@ func TestOnlyLargeBatchesWaitForATurn(t *testing.T) {
 		node := newTurns(1)
 		apply := func(entries, padding int) *fsm {
 			f := &fsm{logs: raft.NewInmemCommitTrackingStore(), turns: node, applied: func(uint64, []anomalies.Event, session.Effects) {}}
-			f.machine = machinetest.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Log: f})
+			f.machine = machinetest.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: f})
 			var batch []*raft.Log
 			for i := range entries {
 				batch = append(batch, &raft.Log{Index: uint64(1 + i), Term: 1, Data: append(machine.TimeEntry(1, 0), make([]byte, padding)...)})

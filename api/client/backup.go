@@ -13,7 +13,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 )
 
-// These are the steps of package backup. server.Backups has their contracts.
+// These are the steps of package backup. Package internal/features/backup/host has their contracts.
 
 func decimal(n uint64) []string { return []string{strconv.FormatUint(n, 10)} }
 

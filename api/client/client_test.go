@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -20,8 +19,9 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/testing/apitest"
+	"github.com/sluice-iot/sluice/internal/features/fleet"
+	"github.com/sluice-iot/sluice/internal/httpapi"
+	"github.com/sluice-iot/sluice/internal/testing/testnode"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -30,9 +30,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // node is a real server; front sees every request first and may answer it.
 type node struct {
-	*apitest.Cluster
+	*testnode.Node
+	ts     *httptest.Server // a second listener, which a test can close
 	client *client.Client
-	ts     *httptest.Server
 	direct http.Handler // the server without front
 
 	mu    sync.Mutex
@@ -40,27 +40,24 @@ type node struct {
 	seen  []*http.Request
 }
 
+// parallel holds the tests that have called Parallel.
+var parallel sync.Map
+
 func start(t *testing.T) *node {
 	t.Helper()
-	cluster, err := apitest.New()
-	if err != nil {
-		t.Fatal(err)
+	if _, again := parallel.LoadOrStore(t, true); !again {
+		t.Parallel()
 	}
-	n := &node{Cluster: cluster}
-	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{Node: "n0", MessageBytesMax: 1024, Middleware: n.middleware}, cluster.Backend())
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.ts = httptest.NewServer(srv.Handler())
+	n := &node{}
+	n.Node = testnode.Start(t, testnode.Options{Config: httpapi.Config{MessageBytesMax: 1024, Middleware: n.middleware}})
+	n.ts = httptest.NewServer(n.Server.Handler())
+	t.Cleanup(n.ts.Close)
+	var err error
 	n.client, err = client.New(client.Config{URL: n.ts.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		n.client.Close()
-		cluster.Close()
-		n.ts.Close()
-	})
+	t.Cleanup(n.client.Close)
 	return n
 }
 
@@ -112,15 +109,15 @@ func lines(n int) string {
 func TestEveryCallReachesItsRoute(t *testing.T) {
 	n, ctx := start(t), t.Context()
 	c := n.client
-	n.Insert("d", store.Point{Time: 1_000_000, Received: 2_000_000, Sensor: "a", Value: 1.5, Score: 0.25})
-	n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Opened: 1_000_000})
-	if err := errors.Join(c.Health(ctx), c.Ready(ctx), c.Drain(ctx, "n0"), c.EndDrain(ctx, "n0"), c.SetReplicas(ctx, 5)); err != nil {
+	n.Insert("d", store.Point{Time: 1_000_000, Received: 2_000_000, Sensor: "a", Value: 1.5})
+	n.AddAlert(v1.EventOpened, telemetry.Anomaly{ID: "0-1-0", Device: "d", Opened: 1_000_000})
+	if err := errors.Join(c.Health(ctx), c.Ready(ctx), c.EndDrain(ctx, "n0"), c.SetReplicas(ctx, 5)); err != nil {
 		t.Error(err)
 	}
-	if s, err := c.Init(ctx, v1.InitRequest{Shards: 24}); err != nil || s.ClusterID != "c1" {
+	if s, err := c.Init(ctx, v1.InitRequest{Shards: 24}); !errors.Is(err, v1.ErrConflict) {
 		t.Errorf("init: %+v, %v", s, err)
 	}
-	if s, err := c.Status(ctx); err != nil || len(s.Nodes) != 1 || s.Shards[0].BacklogBytes != 99 {
+	if s, err := c.Status(ctx); err != nil || len(s.Nodes) != 1 || len(s.Shards) != 3 {
 		t.Errorf("status: %+v, %v", s, err)
 	}
 	if counts, err := c.Publish(ctx, []byte(lines(3)), ""); err != nil || counts.Applied != 3 {
@@ -129,10 +126,10 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 	if counts, err := c.PublishStream(ctx, strings.NewReader(lines(3)), "k"); err != nil || counts.Duplicate != 3 {
 		t.Errorf("stream: %+v, %v", counts, err)
 	}
-	if l, err := c.Ledger(ctx); err != nil || l.Totals.Received != 6 || l.Shards[0].Applied != 3 {
+	if l, err := c.Ledger(ctx); err != nil || l.Totals.Received != 7 || l.Totals.Applied != 4 {
 		t.Errorf("ledger: %+v, %v", l, err)
 	}
-	if d, err := c.Device(ctx, "d"); err != nil || len(d.Latest) != 1 || d.Latest[0].Value != 1.5 || len(d.Anomalies) != 1 {
+	if d, err := c.Device(ctx, "d"); err != nil || len(d.Latest) != 1 || d.Latest[0].Value != 1.5 {
 		t.Errorf("device: %+v, %v", d, err)
 	}
 	if got := all(t, c.Devices(ctx, "")); len(got) != 4 {
@@ -161,6 +158,9 @@ func TestEveryCallReachesItsRoute(t *testing.T) {
 	}
 	if b, err := c.OpenAPI(ctx); err != nil || !bytes.Contains(b, []byte("3.1.0")) {
 		t.Errorf("openapi: %v", err)
+	}
+	if err := c.Drain(ctx, "n9"); !errors.Is(err, v1.ErrNotFound) {
+		t.Errorf("drain of an unknown node: %v", err)
 	}
 	if _, err := c.Metrics(ctx); err != nil {
 		t.Errorf("metrics: %v", err)
@@ -301,7 +301,7 @@ func TestReadingsWalkAllPages(t *testing.T) {
 	n, ctx := start(t), t.Context()
 	var want []store.Point
 	for i := range 25 {
-		p := store.Point{Time: int64(i/3) * 1_000_000, Sensor: []string{"a", "b", "c"}[i%3], Value: float64(i) / 7}
+		p := store.Point{Time: int64(i/3) * 1_000_000, Sensor: []string{"a", "b", "c"}[i%3], Value: float64(i) / 7, Quality: telemetry.QualityWarmup}
 		want = append(want, p)
 		n.Insert("d", p)
 	}
@@ -312,7 +312,7 @@ func TestReadingsWalkAllPages(t *testing.T) {
 			t.Fatalf("pages of %d: %d readings", page, len(got))
 		}
 		for i, p := range want {
-			if got[i] != server.ReadingOf(&p) {
+			if got[i] != fleet.ReadingOf(&p) {
 				t.Errorf("pages of %d, reading %d: got %+v, want %+v", page, i, got[i], p)
 			}
 		}
@@ -359,7 +359,7 @@ func TestUploadSettlesEveryLine(t *testing.T) {
 func TestUploadResumesWhereItBroke(t *testing.T) {
 	n := start(t)
 	failed := make(chan struct{})
-	n.Hook(apitest.Hooks{Publish: func(p *telemetry.Publish, done func(telemetry.Result)) bool {
+	n.Inject(testnode.Faults{Publish: func(p *telemetry.Publish, done func(telemetry.Result)) bool {
 		if bytes.Contains(p.Payload, []byte(`"a":25}`)) {
 			select {
 			case <-failed:
@@ -392,7 +392,7 @@ func TestUploadResumesWhereItBroke(t *testing.T) {
 	if err != nil || settled != 60 || total.Received != 40 {
 		t.Errorf("settled %d, %+v, %v", settled, total, err)
 	}
-	if l, _ := n.Ledger(t.Context()); l.Totals.Applied != 60 {
+	if l, _ := n.client.Ledger(t.Context()); l.Totals.Applied != 60 {
 		t.Errorf("ledger %+v", l.Totals)
 	}
 	if _, err := impatient.Upload(t.Context(), io.MultiReader(strings.NewReader("{}\n"), errReader{}), client.UploadConfig{}); !errors.Is(err, io.ErrNoProgress) {
@@ -412,7 +412,7 @@ func (errReader) Read([]byte) (int, error) { return 0, io.ErrNoProgress }
 func TestEventsGoOnAfterABreak(t *testing.T) {
 	n := start(t)
 	publish := func(i int) {
-		n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: fmt.Sprint(i), Device: "d", Sensor: "s", Opened: int64(i)})
+		n.Events.Publish(v1.EventOpened, telemetry.Anomaly{ID: fmt.Sprint(i), Device: "d", Sensor: "s", Opened: int64(i)})
 	}
 	next, stop := iter.Pull2(n.client.Events(t.Context(), client.EventsQuery{Device: "d"}))
 	defer stop()
@@ -479,7 +479,7 @@ func TestEventsEndWhereNoRepeatHelps(t *testing.T) {
 
 func TestEventsReportAGap(t *testing.T) {
 	n := start(t)
-	n.AddAnomaly(v1.EventOpened, telemetry.Anomaly{ID: "1", Device: "d"})
+	n.AddAlert(v1.EventOpened, telemetry.Anomaly{ID: "1", Device: "d"})
 	var kinds []v1.EventKind
 	for e, err := range n.client.Events(t.Context(), client.EventsQuery{After: "00000000.5"}) {
 		if err != nil {

@@ -57,7 +57,7 @@ func (c *Client) EndSession(ctx context.Context, id string) (v1.Disconnected, er
 	return ask[v1.Disconnected](ctx, c, &call{method: http.MethodDelete, path: clientPath(id), once: true})
 }
 
-// clientPath escapes more than PathEscape does: client ids may be any text, "." and "../../internal/server" too.
+// clientPath escapes more than PathEscape does: client ids may be any text, "." and ".." too.
 func clientPath(id string) string {
 	return "/api/v1/clients/" + strings.ReplaceAll(url.PathEscape(id), ".", "%2E")
 }

@@ -1,4 +1,4 @@
-// Package client asks a Sluice node over HTTP: every route of package api with
+// Package client asks a Sluice node over HTTP: every route of the API with
 // its wire types, pages as iterators, uploads in batches, and event streams that
 // resume.
 //
@@ -10,7 +10,7 @@
 // PublishStream are tried once.
 //
 // Errors are *Error where a node answered; errors.Is with the sentinels of
-// package api tells the cases apart. It takes neither a logger nor a registry:
+// package api/v1 tells the cases apart. It takes neither a logger nor a registry:
 // what it meets is in the errors it returns.
 //
 //	c, err := client.New(client.Config{URL: "http://127.0.0.1:8080"})

@@ -27,7 +27,7 @@ type ReadingsQuery struct {
 	Sensor string    // "" is every sensor
 	From   time.Time // inclusive; zero is open
 	To     time.Time // exclusive; zero is open
-	Page   int       // readings per request, 0 is 10,000, at most api.ReadingsLimitMax
+	Page   int       // readings per request, 0 is 10,000, at most v1.ReadingsLimitMax
 	Desc   bool      // the latest first
 
 	// Step asks for buckets of this length instead, with the figures in Agg (empty is

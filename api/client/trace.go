@@ -12,7 +12,7 @@ import (
 // TraceQuery selects messages for Trace.
 type TraceQuery struct {
 	From, To time.Time // of receipt, inclusive and exclusive; zero is open
-	Limit    int       // 0 is api.TraceLimitDefault
+	Limit    int       // 0 is v1.TraceLimitDefault
 }
 
 // Trace tells the way of the latest messages of a device, and what was refused.

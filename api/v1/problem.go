@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/api/v1/reply"
 )
 
-// Errors a Backend returns, wrapped with what it was doing; everything else is
+// Errors a service returns, wrapped with what it was doing; everything else is
 // answered with 500 and logged. context.DeadlineExceeded and
 // store.ErrUnavailable count as ErrUnavailable.
 var (

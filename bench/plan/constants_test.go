@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
@@ -85,7 +86,7 @@ func (f *fleet) block(t *testing.T, seq uint64, size int) []byte {
 
 // replica lets a shard's machine apply so many messages of each device. Rows are flushed at once, to row if there is one.
 func (f *fleet) replica(t *testing.T, messages int, row func(round int, device, sensor string, r telemetry.Row)) *machine.Machine {
-	m := machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams())})
+	m := machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 	answers := make([]any, 1)
 	m.Apply([]machine.Entry{{Index: 1, Term: 1, Data: machine.FeatureEntry(machine.FeatureLevel)}}, answers)
 	if err, ok := answers[0].(error); ok {

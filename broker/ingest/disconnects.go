@@ -7,6 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/protocol/resend"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
 	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -82,7 +83,7 @@ func (ds *disconnects) send() {
 	if r == nil {
 		return
 	}
-	ds.router.Propose(r.shard, r.request, func(_ []byte, err error) {
+	ds.router.Propose(r.shard, rpc.Proposal{Data: r.request}, func(_ rpc.Answer, err error) {
 		if err != nil {
 			ds.retry(r)
 		}

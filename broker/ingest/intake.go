@@ -36,7 +36,7 @@ func (i *Intake) ReserveTime(received int64) int64 {
 // Open lets publishes through. Until then they have no known outcome.
 func (i *Intake) Open(p *Pipeline) { i.pipeline.Store(p) }
 
-// Publish implements broker.Ingest and api.Ingestor.
+// Publish implements broker.Ingest and publish.Ingestor.
 func (i *Intake) Publish(p *telemetry.Publish, done func(telemetry.Result)) {
 	if reason := i.noRoom(); reason != "" {
 		i.refused.Add(1)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -124,14 +125,18 @@ type deafShard struct {
 	answer chan struct{}
 }
 
-func (d *deafShard) Propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
+func (d *deafShard) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
+	d.propose(id, p.Encode(), func(response []byte, err error) { done(rpc.EncodedAnswer(response), err) })
+}
+
+func (d *deafShard) propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
 	if id != d.shard {
-		d.network.Propose(id, b, done)
+		d.network.propose(id, b, done)
 		return
 	}
 	d.running.Go(func() {
 		<-d.answer
-		d.network.Propose(id, b, done)
+		d.network.propose(id, b, done)
 	})
 }
 

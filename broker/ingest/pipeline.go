@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/gate"
 	"github.com/sluice-iot/sluice/internal/protocol/bridge"
 	"github.com/sluice-iot/sluice/internal/protocol/stamp"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/shard/trace"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -22,7 +23,7 @@ import (
 // Router sends a block to the leader of its shard. done is called exactly once,
 // from any goroutine, possibly before Propose returns.
 type Router interface {
-	Propose(id telemetry.ShardID, block []byte, done func(response []byte, err error))
+	Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error))
 }
 
 // Config of a Pipeline.

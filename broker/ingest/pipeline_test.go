@@ -77,7 +77,11 @@ func (n *network) apply(id telemetry.ShardID, b []byte) readings.Result {
 	return res
 }
 
-func (n *network) Propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
+func (n *network) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
+	n.propose(id, p.Encode(), func(response []byte, err error) { done(rpc.EncodedAnswer(response), err) })
+}
+
+func (n *network) propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
 	n.sends.Add(1)
 	n.mu.Lock()
 	f := n.judge()
@@ -526,7 +530,11 @@ func TestBusyNodeGathersWhatComesWithinABeat(t *testing.T) {
 
 type routerFunc func(telemetry.ShardID, []byte, func([]byte, error))
 
-func (f routerFunc) Propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
+func (f routerFunc) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
+	f.propose(id, p.Encode(), func(response []byte, err error) { done(rpc.EncodedAnswer(response), err) })
+}
+
+func (f routerFunc) propose(id telemetry.ShardID, b []byte, done func([]byte, error)) {
 	f(id, b, done)
 }
 

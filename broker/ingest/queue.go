@@ -8,6 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/broker/ingest/traffic"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -116,7 +117,7 @@ func (q *queue) add(m *telemetry.Message, t waiter, more bool) {
 	case q.sendsAtOnce(t):
 		q.seal(now)
 	default:
-		q.mark()
+		q.joinNextRound()
 	}
 	q.mu.Unlock()
 	q.pump()
@@ -134,9 +135,9 @@ func (q *queue) inCommonRound(b *sealed) bool {
 	return b.round != nil && b.round.owner == q.pipeline.common
 }
 
-// mark leaves the block being gathered to the next round. If inFlightMax blocks are under
+// joinNextRound leaves the block being gathered to the next round. If inFlightMax blocks are under
 // way, it does nothing, and the next answer calls it again. mu is held.
-func (q *queue) mark() {
+func (q *queue) joinNextRound() {
 	r := q.pipeline.common
 	if q.local {
 		r = q.pipeline.rounds
@@ -243,10 +244,10 @@ func (q *queue) pump() {
 	for ts := q.next(); len(ts) > 0; ts = q.next() {
 		q.mu.Unlock()
 		for _, t := range ts {
-			q.pipeline.router.Propose(q.id, q.request(t.b), func(response []byte, err error) {
+			q.pipeline.router.Propose(q.id, rpc.Proposal{Data: t.b.data, InRound: q.inCommonRound(t.b)}, func(answer rpc.Answer, err error) {
 				var res readings.Result
 				if err == nil {
-					res, err = readings.DecodeResponse(response)
+					res, err = answer.Result()
 				}
 				q.answered(t, res, err)
 			})
@@ -254,14 +255,6 @@ func (q *queue) pump() {
 		q.mu.Lock()
 	}
 	q.pumping = false
-}
-
-// request returns a block as it is proposed.
-func (q *queue) request(b *sealed) []byte {
-	if !q.inCommonRound(b) {
-		return b.data
-	}
-	return block.AppendRound(make([]byte, 0, 1+len(b.data)), b.data)
 }
 
 // answered takes the answer to one transmission.
@@ -272,12 +265,12 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 	switch {
 	case err != nil:
 		if t.gen == q.gen {
-			q.later()
+			q.scheduleResend()
 		}
 	case res.Status == readings.StatusApplied:
 		q.backoff = 0
 		if finished, outcome = q.resolve(t.b), telemetry.Applied; finished != nil {
-			q.hear(time.Now(), t.b)
+			q.recordCommit(time.Now(), t.b)
 		}
 	case res.Status == readings.StatusInvalid:
 		finished, outcome = q.resolve(t.b), telemetry.Refused
@@ -285,13 +278,13 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 		if res.Next < t.first {
 			finished = q.reset() // the shard has forgotten this origin
 		} else {
-			q.later() // blocks before it were late, and may have arrived meanwhile
+			q.scheduleResend() // blocks before it were late, and may have arrived meanwhile
 		}
 	case res.Status == readings.StatusUnknown && t.gen == q.gen:
 		finished = q.reset()
 	}
 	if q.builder.Len() > 0 {
-		q.mark()
+		q.joinNextRound()
 	}
 	q.mu.Unlock()
 	q.pump()
@@ -303,8 +296,8 @@ func (q *queue) answered(t transmission, res readings.Result, err error) {
 	}
 }
 
-// hear takes note that the shard has committed a block. mu is held.
-func (q *queue) hear(now time.Time, b *sealed) {
+// recordCommit takes note that the shard has committed a block. mu is held.
+func (q *queue) recordCommit(now time.Time, b *sealed) {
 	q.heard = now
 	q.sending.committed(now.Sub(b.sent))
 	if q.stalled || len(b.waiters) == 0 { // the time that this block has waited says nothing about the load
@@ -348,8 +341,8 @@ func (q *queue) resolve(b *sealed) []*sealed {
 	return nil
 }
 
-// later sends everything again after a pause. mu is held.
-func (q *queue) later() {
+// scheduleResend sends everything again after a pause. mu is held.
+func (q *queue) scheduleResend() {
 	q.gen++
 	q.sent, q.sending = 0, sendWindow{}
 	if q.waiting {

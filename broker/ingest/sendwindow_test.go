@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -19,7 +20,11 @@ type queuedShard struct {
 	longest time.Duration
 }
 
-func (s *queuedShard) Propose(_ telemetry.ShardID, _ []byte, done func([]byte, error)) {
+func (s *queuedShard) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
+	s.propose(id, p.Encode(), func(response []byte, err error) { done(rpc.EncodedAnswer(response), err) })
+}
+
+func (s *queuedShard) propose(_ telemetry.ShardID, _ []byte, done func([]byte, error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wait := max(0, time.Until(s.free)) + s.apply

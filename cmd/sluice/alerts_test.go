@@ -1,35 +1,22 @@
 package main
 
 import (
-	"log/slog"
-	"net/http/httptest"
 	"testing"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/testing/apitest"
+	"github.com/sluice-iot/sluice/internal/testing/testnode"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
 func TestAlertsAreListedWithTheirReadings(t *testing.T) {
-	cluster, err := apitest.New()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cluster.Close)
+	cluster := testnode.Start(t, testnode.Options{})
 	for _, a := range []telemetry.Anomaly{
 		{ID: "0-1-0", Device: "oven", Sensor: "t", Cause: "spike", Opened: 1e6, Severity: 90, Value: 250, Expected: 20, Low: 19, High: 21},
 		{ID: "0-2-0", Device: "pump", Sensor: "t", Cause: "spike", Opened: 5e6, Severity: 60},
 	} {
-		cluster.AddAnomaly(v1.EventOpened, a)
+		cluster.AddAlert(v1.EventOpened, a)
 	}
-	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, cluster.Backend())
-	if err != nil {
-		t.Fatal(err)
-	}
-	web := httptest.NewServer(srv.Handler())
-	t.Cleanup(web.Close)
-	t.Setenv("SLUICE_API", web.URL)
+	t.Setenv("SLUICE_API", cluster.URL)
 
 	wantOutput(t, "alert list --from @3", 0, "t: 250, expected 19 to 21", "pump")
 	wantOutput(t, "alert list --opened-from @3", 0, "!oven", "pump")

@@ -1,32 +1,19 @@
 package main
 
 import (
-	"log/slog"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/testing/apitest"
+	"github.com/sluice-iot/sluice/internal/testing/testnode"
 )
 
 // serveStates points commands at a device with states and bad values.
 func serveStates(t *testing.T) {
-	cluster, err := apitest.New()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cluster.Close)
+	cluster := testnode.Start(t, testnode.Options{})
 	cluster.InsertSeries("d", "hvac", 1e6, false, "heat", false, "cool")
 	cluster.InsertSeries("d", "status", 1e6, "RUN", "RUN", "=\x1b[2J", "RUN")
-	cluster.InsertSeries("d", "flow", 1e6, 2.5, apitest.Bad(-999))
-	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, cluster.Backend())
-	if err != nil {
-		t.Fatal(err)
-	}
-	web := httptest.NewServer(srv.Handler())
-	t.Cleanup(web.Close)
-	t.Setenv("SLUICE_API", web.URL)
+	cluster.InsertSeries("d", "flow", 1e6, 2.5, testnode.Bad(-999))
+	t.Setenv("SLUICE_API", cluster.URL)
 }
 
 // wantOutput runs a command and checks both streams. A text that begins with ! must be absent.

@@ -1,8 +1,7 @@
 package main
 
 import (
-	"context"
-	"log/slog"
+	"bytes"
 	"maps"
 	"net"
 	"net/http"
@@ -16,16 +15,15 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/rbac"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/root"
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
-	"github.com/sluice-iot/sluice/internal/lib/feature"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/testing/apitest"
+	"github.com/sluice-iot/sluice/internal/httpapi"
+	"github.com/sluice-iot/sluice/internal/node/simhost"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
+	"github.com/sluice-iot/sluice/internal/testing/testnode"
 )
 
 // asked are arguments with which each command asks the API for all that it can ask. A new command has its line here.
@@ -136,33 +134,32 @@ func (g *rolesAsked) Scope(*http.Request) *rbac.Scope { return nil }
 
 func (g *rolesAsked) Prepare(r *http.Request, _ int64) *http.Request { return r }
 
-// brokerless names no MQTT address, so that commands that publish end before they connect to one.
-type brokerless struct{ server.Cluster }
+// refusingAudit ends every change after its role has been checked, so that no command alters the node.
+type refusingAudit struct{ httpapi.Auditor }
 
-func (b brokerless) Status(ctx context.Context) (v1.Status, error) {
-	st, err := b.Cluster.Status(ctx)
-	st.FeatureLevel = feature.Minimum // below it, the upgrade check sends no other request
-	for i := range st.Nodes {
-		st.Nodes[i].MQTT = ""
-	}
-	return st, err
+func (refusingAudit) Begin(httpapi.Act) (httpapi.AuditEntry, error) {
+	panic("the test allows no change")
+}
+
+// brokerlessStatus names no MQTT address, so that commands that publish end before they connect to one.
+func brokerlessStatus(w http.ResponseWriter, r *http.Request, own http.Handler) {
+	response := httptest.NewRecorder()
+	own.ServeHTTP(response, r)
+	maps.Copy(w.Header(), response.Header())
+	w.WriteHeader(response.Code)
+	w.Write(bytes.ReplaceAll(response.Body.Bytes(), []byte(`"127.0.0.1:1883"`), []byte(`""`)))
 }
 
 // TestCommandsNameTheRoleThatTheyNeed: no less is enough, and no more is needed.
 func TestCommandsNameTheRoleThatTheyNeed(t *testing.T) {
 	testenv.Long(t)
-	cluster, err := apitest.New()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cluster.Close()
 	guard := &rolesAsked{}
-	parts := cluster.Everything()
-	parts.Guard, parts.Cluster = guard, brokerless{parts.Cluster}
-	srv, err := server.New(slog.New(slog.DiscardHandler), nil, server.Config{}, parts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cluster := testnode.Start(t, testnode.Options{Rewire: []func(*simhost.API){func(api *simhost.API) {
+		api.Server.Guard = guard
+		api.Server.Audit = refusingAudit{api.Server.Audit}
+	}}})
+	cluster.Inject(testnode.Faults{Routes: map[string]func(http.ResponseWriter, *http.Request, http.Handler){"GET /api/v1/status": brokerlessStatus}})
+	srv := cluster.Server
 	file := filepath.Join(t.TempDir(), "rows.ndjson")
 	if err := os.WriteFile(file, []byte(`{"device_id":"d","timestamp":"2026-01-23T15:24:46Z","sensors":{"t":1}}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)

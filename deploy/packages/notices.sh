@@ -19,7 +19,7 @@ modules=$(go version -m "$1" | awk '$1 == "dep" { print $2 }')
 cd "$(dirname "$0")/../.."
 echo "This program contains the following software. The source of a module is available with: go mod download MODULE@VERSION"
 section Sluice . -maxdepth 1
-section Console internal/server/console/static/third_party
+section Console internal/console/static/third_party
 section Go "$(go env GOROOT)" -maxdepth 1
 xargs go list -m -f '{{.Path}}@{{.Version}} {{.Dir}}' <<<"$modules" | while read -r module directory; do
 	section "$module" "$directory"

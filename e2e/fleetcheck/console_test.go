@@ -139,7 +139,7 @@ func byBattery(f ref.Fleet) ref.Fleet {
 }
 
 func TestEveryConsolePageHasACheck(t *testing.T) {
-	files, err := filepath.Glob(root + "/internal/server/console/*.go")
+	files, err := filepath.Glob(root + "/internal/console/*.go")
 	must(t, err)
 	mux := http.NewServeMux()
 	unchecked := map[string]bool{}

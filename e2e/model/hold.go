@@ -10,7 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 )
 
@@ -77,7 +77,7 @@ func (r *run) resumeHold(ctx context.Context, cl *client.Client, st *v1.Status) 
 // resumeOutside ends a hold that pauses connectors or a bucket, which later steps wait for.
 func resumeOutside(ctx context.Context, cl *client.Client) error {
 	held, err := cl.Hold(ctx)
-	if err == nil && held.Totals[hold.KindSource]+held.Totals[hold.KindSink]+held.Totals[hold.KindBucket] > 0 {
+	if err == nil && held.Totals[holdstate.KindSource]+held.Totals[holdstate.KindSink]+held.Totals[holdstate.KindBucket] > 0 {
 		_, err = cl.Resume(ctx, v1.ResumeRequest{Since: held.Since})
 	}
 	return err

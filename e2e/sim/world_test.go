@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/broker/ingest"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/raftgroup"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
@@ -207,7 +208,8 @@ func (n *node) tryStart() error {
 		Flush:  flush.Config{Interval: 2 * time.Second, RowsMax: 2000, AtOnce: 2},
 		Limits: shard.Limits{SnapshotLogBytes: 48 << 10, TrailingLogs: 16}, Clock: &n.clock,
 	}, shard.Deps{
-		Log: func(group uint32) shard.Log { return n.log.Group(group) }, Transport: n, Ask: n.Call,
+		Features: components.New,
+		Log:      func(group uint32) shard.Log { return n.log.Group(group) }, Transport: n, Ask: n.Call,
 		Stores: shard.Stores{Local: files{n.files}}, Detector: anomaly.New(anomaly.DefaultParams()), Emit: func([]anomalies.Event) {}, Relay: func([]anomalies.Part) {},
 		Feature: func() uint32 { return feature.Latest },
 	})

@@ -14,8 +14,8 @@ import (
 	"github.com/sluice-iot/sluice/internal/auth"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	backuphost "github.com/sluice-iot/sluice/internal/features/backup/host"
+	"github.com/sluice-iot/sluice/internal/features/identity"
 	"github.com/sluice-iot/sluice/internal/features/identity/access"
-	"github.com/sluice-iot/sluice/internal/server"
 )
 
 func (c *Config) validateClosed(problem problems) {
@@ -61,7 +61,7 @@ func (n *node) sharedSettings() map[string]string {
 
 // noteUnauthenticated omits the requests of sluice cluster security, which reports the caller separately.
 func (n *node) noteUnauthenticated(r *http.Request) {
-	if !strings.HasPrefix(r.URL.Path, server.SecurityPath) {
+	if !strings.HasPrefix(r.URL.Path, identity.SecurityPath) {
 		n.callers.Note(r)
 	}
 }
@@ -123,7 +123,7 @@ func (c accessCluster) Peers(ctx context.Context) (reports []access.Node, asked 
 			peers = append(peers, m.Peer)
 		}
 	}
-	reports = c.n.backend.AccessOf(ctx, peers)
+	reports = c.n.services.identity.AccessOf(ctx, peers)
 	peers = slices.DeleteFunc(peers, func(peer string) bool { return !c.n.mux.Connected(peer) })
 	return reports, max(len(reports), len(peers))
 }
@@ -132,7 +132,7 @@ func (c accessCluster) Leads() bool { return c.n.meta.IsLeader() }
 
 func (c accessCluster) All(ctx context.Context) []access.Node {
 	peers := c.n.meta.Peers()
-	if reports := c.n.backend.AccessOf(ctx, peers); len(reports) == len(peers) {
+	if reports := c.n.services.identity.AccessOf(ctx, peers); len(reports) == len(peers) {
 		return reports
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/broker/ingest/backlog"
 	"github.com/sluice-iot/sluice/internal/control/health"
+	"github.com/sluice-iot/sluice/internal/features/alerts"
 	"github.com/sluice-iot/sluice/internal/features/backup/backupwatch"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/store/archive"
@@ -42,7 +43,7 @@ func (n *node) addAlarms() {
 	)
 	n.alarms.Register(
 		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
-		n.host.RuleAlarms, n.backupAlarms, n.lostMessageAlarms, n.unreadAlarms,
+		func() []alarm.Alarm { return alerts.RuleAlarms(n.host) }, n.backupAlarms, n.lostMessageAlarms, n.unreadAlarms,
 		health.Coded(alarm.RetainedFull, n.host.RetainedAlarms),
 		health.Coded(alarm.CleanupFailing, n.cleanup.Alarms),
 		health.Coded(alarm.RetentionHeld, n.retentionHolds),
@@ -95,10 +96,10 @@ func singleAlarm(code alarm.Code, text func() string) health.Source {
 
 // exportedAlarms returns the cluster's alarms on the leader of the meta group, and on every node while there is no quorum.
 func (n *node) exportedAlarms(ctx context.Context) ([]alarm.Alarm, error) {
-	if !n.meta.IsLeader() && n.backend.NoQuorum() == "" {
+	if !n.meta.IsLeader() && n.services.operations.NoQuorum() == "" {
 		return nil, nil
 	}
-	status, err := n.backend.Status(ctx)
+	status, err := n.services.operations.Status(ctx)
 	return status.AlarmDetails, err
 }
 

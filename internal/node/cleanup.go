@@ -18,7 +18,7 @@ func (n *node) openCleanup() {
 		Retention:  n.retentionLimit,
 		EndWaiting: n.jobs.EndWaiting,
 		RemoveTokens: func(ctx context.Context, before time.Time) (int, error) {
-			return n.backend.RemoveExpiredTokens(ctx, before) // the backend is made later
+			return n.services.identity.RemoveExpiredTokens(ctx, before) // the service is created later
 		},
 		Now: func() time.Time { return n.sys.clock.Wall(time.Now()) },
 	})

@@ -24,7 +24,7 @@ var (
 	_ broker.Storer = (*policy.Rights)(nil)
 )
 
-// CountFinal implements api.FinalCounter.
+// CountFinal counts the commands that have ended.
 func (g guardedCommands) CountFinal(ctx context.Context, id string) (commandstate.Counts, int, error) {
 	return g.node.commands.CountFinal(ctx, id)
 }

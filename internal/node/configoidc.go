@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
-	"github.com/sluice-iot/sluice/internal/server/console"
+	"github.com/sluice-iot/sluice/internal/console"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 

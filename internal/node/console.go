@@ -2,11 +2,11 @@ package node
 
 import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/server/console"
+	"github.com/sluice-iot/sluice/internal/console"
+	"github.com/sluice-iot/sluice/internal/httpapi"
 )
 
-func (n *node) mountConsole(srv *server.Server) error {
+func (n *node) mountConsole(srv *httpapi.Server) error {
 	cfg := console.Config{
 		Node: n.identity.Node(), Version: n.version, Secrets: []string{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret},
 		Nodes: func() (out []console.Node) {

@@ -14,7 +14,7 @@
 // The package also has what needs more than one of the others:
 //
 //   - the configuration: file, environment, settings (config.go)
-//   - what this node tells the others of itself, and who has alarms (backend.go, alarms.go)
+//   - what this node tells the others of itself, and who has alarms (report.go, alarms.go)
 //   - damage that was found: how it is reported, and what follows (corruption.go, damage.go)
 //   - whether this process may use its peer id, or is a clone or an older copy (fence.go)
 //   - the order in which a node drains and stops (drain.go)

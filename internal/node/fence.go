@@ -14,7 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -153,7 +153,7 @@ const lossFile = "rollback.alarm"
 
 func (n *node) noteLoss(text string) {
 	err := vfs.ReplaceFile(filepath.Join(n.cfg.Node.Data, lossFile), []byte(text), 0o640)
-	if err = errors.Join(err, n.deferHold(hold.Rollback)); err != nil {
+	if err = errors.Join(err, n.deferHold(holdstate.Rollback)); err != nil {
 		n.logger.Error("acknowledged data may be lost, and the alarm cannot be stored", "alarm", text, "err", err)
 	}
 }

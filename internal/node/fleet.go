@@ -19,6 +19,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/shard/route"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -53,7 +54,7 @@ func (s shardSessions) Leads(id telemetry.ShardID) bool { return s.host.Leads(id
 
 // Submit implements pubsub.Shards.
 func (s shardSessions) Submit(id telemetry.ShardID, batch []byte, done func([]byte, error)) {
-	s.Propose(id, session.Request(batch), done)
+	s.Propose(id, rpc.Proposal{Data: session.Request(batch)}, func(answer rpc.Answer, err error) { done(answer.Bytes(), err) })
 }
 
 // Fenced implements pubsub.Shards.

@@ -83,7 +83,7 @@ func (n *node) openSignOn(c *HTTPOIDCConfig) error {
 }
 
 func (n *node) recordLogout(ctx context.Context, user string, l people.Logout) error {
-	return n.backend.RecordLogout(ctx, user, l)
+	return n.services.identity.RecordLogout(ctx, user, l)
 }
 
 // grantsAccess reports whether a token or a login can be limited to a group.

@@ -15,45 +15,45 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
 	"github.com/sluice-iot/sluice/internal/features/connectors"
 	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/features/retention"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard/device/session"
 )
 
 const (
-	// holdFile has the hold.Cause of a loss that this node has noticed while it had no quorum to report it to.
+	// holdFile has the holdstate.Cause of a loss that this node has noticed while it had no quorum to report it to.
 	holdFile = "hold.pending"
 	// holdInterval matters only until the leader has listed a hold once.
 	holdInterval = time.Second
 	holdTimeout  = time.Minute
 )
 
-func (n *node) hold() hold.Record {
-	return hold.Parse(n.meta.State().Settings[hold.Name].Texts[hold.Name])
+func (n *node) hold() holdstate.Record {
+	return holdstate.Parse(n.meta.State().Settings[holdstate.Name].Texts[holdstate.Name])
 }
 
 func (n *node) withheldBefore() int64 { return n.hold().Before() }
 
-func (n *node) holds() backend.Holds {
-	return backend.Holds{Backend: n.backend, Jobs: n.jobs, Outside: n.outsideSystems}
+func (n *node) holds() hold.Service {
+	return hold.Service{Coordinator: n.coordinator, Jobs: n.jobs, Outside: n.outsideSystems}
 }
 
-// outsideSystems implements backend.Holds.Outside.
+// outsideSystems implements hold.Service.Outside.
 func (n *node) outsideSystems() (items []v1.HeldItem) {
 	documents := n.meta.State().Settings
 	for kind, setting := range map[string]string{
-		hold.KindSource:   connectors.SettingsKind(v1.ConnectorSource),
-		hold.KindSink:     connectors.SettingsKind(v1.ConnectorSink),
-		hold.KindReceiver: alertlog.ReceiversSettings,
+		holdstate.KindSource:   connectors.SettingsKind(v1.ConnectorSource),
+		holdstate.KindSink:     connectors.SettingsKind(v1.ConnectorSink),
+		holdstate.KindReceiver: alertlog.ReceiversSettings,
 	} {
 		for name := range documents[setting].Texts {
 			items = append(items, v1.HeldItem{Kind: kind, Name: name})
 		}
 	}
 	if n.alerts.Webhook() != nil {
-		items = append(items, v1.HeldItem{Kind: hold.KindReceiver, Name: "alerts.webhook"})
+		items = append(items, v1.HeldItem{Kind: holdstate.KindReceiver, Name: "alerts.webhook"})
 	}
 	for name, endpoint := range map[string]string{
 		"archive":  n.cfg.ArchiveBucket().Endpoint,
@@ -61,7 +61,7 @@ func (n *node) outsideSystems() (items []v1.HeldItem) {
 		"firmware": n.cfg.firmwareBucket().Endpoint,
 	} {
 		if endpoint != "" {
-			items = append(items, v1.HeldItem{Kind: hold.KindBucket, Name: name})
+			items = append(items, v1.HeldItem{Kind: holdstate.KindBucket, Name: name})
 		}
 	}
 	return items
@@ -69,19 +69,19 @@ func (n *node) outsideSystems() (items []v1.HeldItem) {
 
 // rolledBack begins a hold, unless one covers a rollback that was detected at a time.
 func (n *node) rolledBack(ctx context.Context, detected time.Time) error {
-	return n.beginHold(ctx, hold.Rollback, n.sys.clock.Wall(n.started), detected)
+	return n.beginHold(ctx, holdstate.Rollback, n.sys.clock.Wall(n.started), detected)
 }
 
 var errCovered = errors.New("a hold covers this event")
 
-// beginHold begins a hold, unless one covers the event. The times are those of hold.Record.Covers.
-func (n *node) beginHold(ctx context.Context, cause hold.Cause, started, detected time.Time) error {
-	err := n.settings.Change(ctx, hold.Name, hold.Name, func(text string) (string, error) {
-		old := hold.Parse(text)
+// beginHold begins a hold, unless one covers the event. The times are those of holdstate.Record.Covers.
+func (n *node) beginHold(ctx context.Context, cause holdstate.Cause, started, detected time.Time) error {
+	err := n.settings.Change(ctx, holdstate.Name, holdstate.Name, func(text string) (string, error) {
+		old := holdstate.Parse(text)
 		if old.Covers(started, detected) {
 			return "", errCovered
 		}
-		return hold.Record{Since: n.sys.clock.Micros(time.Now()), Cause: cause, Outside: old.PausesOutside()}.Text(), nil
+		return holdstate.Record{Since: n.sys.clock.Micros(time.Now()), Cause: cause, Outside: old.PausesOutside()}.Text(), nil
 	})
 	if err != nil && !errors.Is(err, errCovered) {
 		return fmt.Errorf("begin a hold: %w", err)
@@ -90,7 +90,7 @@ func (n *node) beginHold(ctx context.Context, cause hold.Cause, started, detecte
 }
 
 // deferHold makes the cluster begin a hold when this node joins it next.
-func (n *node) deferHold(cause hold.Cause) error {
+func (n *node) deferHold(cause holdstate.Cause) error {
 	return vfs.ReplaceFile(filepath.Join(n.cfg.Node.Data, holdFile), []byte(cause), 0o640)
 }
 
@@ -105,7 +105,7 @@ func (n *node) beginDeferredHold(ctx context.Context) error {
 	}
 	started := n.sys.clock.Wall(n.started)
 	begin := func() error {
-		if err := n.beginHold(ctx, hold.Cause(cause), started, started); err != nil || hold.Cause(cause) != hold.Rollback {
+		if err := n.beginHold(ctx, holdstate.Cause(cause), started, started); err != nil || holdstate.Cause(cause) != holdstate.Rollback {
 			return err
 		}
 		return n.pauseRetention(ctx)
@@ -156,7 +156,7 @@ func (n *node) describeHold(ctx context.Context) error {
 	if len(list.Totals) == 0 {
 		return n.holds().Resume(ctx, &v1.ResumeRequest{Since: list.Since})
 	}
-	n.holdNotice.Store(new(backend.DescribeHold(&list)))
+	n.holdNotice.Store(new(hold.DescribeHold(&list)))
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (h withholdingHub) Retained(ctx context.Context, c *session.Cursor) ([]*ses
 	if len(found) == 0 {
 		return nil, readErr
 	}
-	found, err := hold.Filter(ctx, h.node.router, h.node.meta.Shards(), c, found)
+	found, err := holdstate.Filter(ctx, h.node.router, h.node.meta.Shards(), c, found)
 	if err != nil {
 		*c = before
 		return nil, err

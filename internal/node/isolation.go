@@ -9,8 +9,8 @@ import (
 	"github.com/sluice-iot/sluice/broker"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
 	"github.com/sluice-iot/sluice/internal/features/backup/host"
+	"github.com/sluice-iot/sluice/internal/features/commands"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
-	"github.com/sluice-iot/sluice/internal/server"
 )
 
 // isolated reports whether the cluster is a copy for a rehearsal. The answer is final once the node has joined. Whatever
@@ -66,11 +66,11 @@ func (isolatedLogin) Authenticate(context.Context, broker.Credentials) (broker.I
 
 // guardedCommands refuses new commands in an isolated copy, where no device could fetch them.
 type guardedCommands struct {
-	server.Commands
+	commands.Commands
 	node *node
 }
 
-// Send implements api.Commands.
+// Send implements commands.Commands.
 func (g guardedCommands) Send(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, device string) (commandstate.Outcome, *commandstate.Command, error) {
 	if err := g.node.checkIsolation(); err != nil {
 		return 0, nil, err
@@ -78,7 +78,7 @@ func (g guardedCommands) Send(ctx context.Context, spec *commandstate.Spec, time
 	return g.Commands.Send(ctx, spec, timeout, device)
 }
 
-// SendAll implements api.Commands.
+// SendAll implements commands.Commands.
 func (g guardedCommands) SendAll(ctx context.Context, spec *commandstate.Spec, timeout time.Duration, set targetspec.Set) ([]string, []commandstate.Outcome, error) {
 	if err := g.node.checkIsolation(); err != nil {
 		return nil, nil, err
@@ -92,7 +92,7 @@ type guardedNotifications struct {
 	node *node
 }
 
-// TestReceiver implements api.Notifications.
+// TestReceiver implements alerts.Notifications.
 func (g guardedNotifications) TestReceiver(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
 	if err := g.node.checkIsolation(); err != nil {
 		return alertapi.ReceiverTest{}, err

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
+	"github.com/sluice-iot/sluice/api/v1/apitype"
 	"github.com/sluice-iot/sluice/broker/ingest/backlog"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/internal/control/guard"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/server/backend"
+	"github.com/sluice-iot/sluice/internal/features/operations"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,12 +32,12 @@ func (n *node) view(ctx context.Context) (*guard.View, error) {
 		return nil, err
 	}
 	if !n.meta.State().Initialized() {
-		return nil, &server.UnavailableError{Reason: "this node is not part of a cluster yet"}
+		return nil, &apitype.UnavailableError{Reason: "this node is not part of a cluster yet"}
 	}
 	syncing, cancel := context.WithTimeout(ctx, healthMax)
 	defer cancel()
 	if err := n.meta.Sync(syncing); err != nil {
-		return nil, &server.UnavailableError{Reason: "nothing has been changed: the cluster has no reachable leader", Err: err}
+		return nil, &apitype.UnavailableError{Reason: "nothing has been changed: the cluster has no reachable leader", Err: err}
 	}
 	v := &guard.View{State: n.meta.State(), Now: time.Now(), Present: n.present(), Voting: map[telemetry.ShardID][]telemetry.NodeID{}}
 	for _, peer := range n.meta.Voters() {
@@ -65,7 +65,7 @@ func (n *node) view(ctx context.Context) (*guard.View, error) {
 		}
 	}
 	v.Leaders = map[telemetry.ShardID]telemetry.NodeID{}
-	for _, sh := range backend.View(v.State, views) {
+	for _, sh := range operations.View(v.State, views) {
 		if sh.Leader != "" {
 			v.Leaders[sh.ID] = sh.Leader
 		}
@@ -74,8 +74,8 @@ func (n *node) view(ctx context.Context) (*guard.View, error) {
 }
 
 // load is what this node carries.
-func (n *node) load() backend.Load {
-	out := backend.Load{Shards: n.host.Sizes(), Free: max(0, backlog.Free(n.cfg.Node.Data))}
+func (n *node) load() operations.Load {
+	out := operations.Load{Shards: n.host.Sizes(), Free: max(0, backlog.Free(n.cfg.Node.Data))}
 	if n.stores.files != nil {
 		for id := range out.Shards {
 			for _, seg := range n.stores.files.Segments(id) {
@@ -120,7 +120,7 @@ func (n *node) health(ctx context.Context) rebalance.Health {
 		return out
 	}
 	st := n.meta.State()
-	for _, sh := range backend.View(st, views) {
+	for _, sh := range operations.View(st, views) {
 		h := out[sh.ID]
 		h.Led = sh.Leader != ""
 		h.Whole = h.Led && !slices.ContainsFunc(sh.Replicas, func(r v1.Replica) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
+	"github.com/sluice-iot/sluice/shard/transport"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -76,12 +77,12 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 		return nil, err
 	}
 	cfg.Stranger, cfg.Admit, cfg.CrossZone = n.openDoor().Serve, n.admit, n.crossZone
-	cfg.Deferrable, cfg.DeferrableKind = n.cfg.WAL.deferrable(), framePropose
+	cfg.Deferrable, cfg.DeferrableKind = n.cfg.WAL.deferrable(), transport.FramePropose
 	n.mux, err = mux.New(n.logger, n.registry, cfg, &n.resolver)
 	if err != nil {
 		return nil, inUse("cluster.listen", err)
 	}
-	n.peers, n.nodes = newPeers(n.mux, n.log.Full), noderpc.New(n.logger, n.mux)
+	n.peers, n.nodes = transport.New(n.mux, n.log.Full), noderpc.New(n.logger, n.mux)
 	n.fitness = fitness.New(n.logger, n.registry, n.identity.Node(), n.mux)
 	n.answerTickets()
 	gossipAddress.Handle(n.nodes, func(context.Context, struct{}) (string, error) { return c.gossipReachedAt(), nil })
@@ -103,7 +104,7 @@ func (n *node) openNetwork(ctx context.Context) (func() error, error) {
 	return func() error {
 		stopFence()
 		err := n.mux.Close() // waits for the handlers, which use everything above it
-		n.peers.running.Wait()
+		n.peers.Wait()
 		return errors.Join(err, n.nodes.Close(), n.detector.Close(), n.gossip.Close())
 	}, nil
 }

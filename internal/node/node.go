@@ -39,19 +39,23 @@ import (
 	"github.com/sluice-iot/sluice/internal/auth/policy"
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
+	"github.com/sluice-iot/sluice/internal/control/coordinator"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
 	"github.com/sluice-iot/sluice/internal/control/headroom"
 	"github.com/sluice-iot/sluice/internal/control/health"
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/control/rebalance"
-	"github.com/sluice-iot/sluice/internal/features/alerts/conversion"
+	"github.com/sluice-iot/sluice/internal/features/alerts"
 	"github.com/sluice-iot/sluice/internal/features/alerts/live"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	backuphost "github.com/sluice-iot/sluice/internal/features/backup/host"
 	"github.com/sluice-iot/sluice/internal/features/commands"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/features/connectors"
 	"github.com/sluice-iot/sluice/internal/features/feed"
+	"github.com/sluice-iot/sluice/internal/features/hold"
 	"github.com/sluice-iot/sluice/internal/features/identity/access"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/features/identity/people"
@@ -68,6 +72,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/sites"
 	"github.com/sluice-iot/sluice/internal/features/sites/analytics"
 	"github.com/sluice-iot/sluice/internal/features/sites/desired"
+	"github.com/sluice-iot/sluice/internal/httpapi"
 	"github.com/sluice-iot/sluice/internal/lib/atrest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
@@ -75,8 +80,6 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/tickets"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/detection"
 	devicehealth "github.com/sluice-iot/sluice/shard/device/health"
@@ -84,6 +87,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/trace"
+	"github.com/sluice-iot/sluice/shard/transport"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/telemetry/devicetag"
 	"github.com/sluice-iot/sluice/telemetry/mapping"
@@ -100,45 +104,47 @@ type node struct {
 	logger   *slog.Logger
 	registry *prometheus.Registry
 
-	identity  *cluster.Identity  // locks the data directory
-	keyring   *atrest.Keyring    // of snapshots and other files; nil without keys
-	audit     *audit.Log         // who did what, on its way to the shard that keeps it
-	log       *wal.Log           // of every raft group
-	admission *admission.Control // whether there is room for telemetry
-	memory    *memory.Meter      // whether the shards may grow
-	rooms     memory.Reports     // the same for other nodes
-	headroom  headroom.Meter
-	stores    stores            // where rows go
-	retention *retention.Worker // applies retention rules to them
-	tier      *tiering.Worker   // nil without a store
-	tierRules *retention.Worker
-	migration *migration.Service // moves them to a database
-	clocks    *clock.Keeper      // this machine's and those of the other nodes
-	fence     fence              // keeps clones and old copies out of the raft groups
-	mux       *mux.Mux           // between nodes
-	peers     *peers             // the mux behind the interfaces of the other packages
-	nodes     *noderpc.Nodes     // the same, for requests to nodes
-	gossip    *gossip.Gossip     // who is there
-	detector  *detector.Detector // who is gone
-	fitness   *fitness.Monitor   // which running nodes to avoid
-	meta      *meta.Meta         // what all nodes agree on
-	trace     *trace.Recorder    // the way of recent messages; nil: off
-	tap       *tap.Tap           // copies messages for those who watch
-	intake    *ingest.Intake     // the way into the log
-	host      *shard.Host        // the replicas that live here
-	router    *route.Router      // finds the leader of any shard
-	stops     health.PlannedStops
-	alarms    *health.Alarms   // of this node
-	backend   *backend.Backend // answers the API
-	pubsub    *pubsub.Hub      // from node to node, for subscribers
-	sessions  lateSessions     // the same, as the shards see it
-	hub       *server.Hub      // live anomaly events
-	tickets   *tickets.Keys    // of TLS sessions
-	shared    *sharedPort      // for MQTT and the API; nil: each has its own
-	alerts    *live.Alerts     // who is told of them
-	notifier  *notify.Service
-	broker    atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
-	coapTLS   *tls.Config                   // nil without a DTLS certificate
+	identity    *cluster.Identity  // locks the data directory
+	keyring     *atrest.Keyring    // of snapshots and other files; nil without keys
+	audit       *audit.Log         // who did what, on its way to the shard that keeps it
+	log         *wal.Log           // of every raft group
+	admission   *admission.Control // whether there is room for telemetry
+	memory      *memory.Meter      // whether the shards may grow
+	rooms       memory.Reports     // the same for other nodes
+	headroom    headroom.Meter
+	stores      stores            // where rows go
+	retention   *retention.Worker // applies retention rules to them
+	tier        *tiering.Worker   // nil without a store
+	tierRules   *retention.Worker
+	migration   *migration.Service   // moves them to a database
+	clocks      *clock.Keeper        // this machine's and those of the other nodes
+	fence       fence                // keeps clones and old copies out of the raft groups
+	mux         *mux.Mux             // between nodes
+	peers       *transport.Transport // the mux behind the interfaces of the other packages
+	nodes       *noderpc.Nodes       // the same, for requests to nodes
+	gossip      *gossip.Gossip       // who is there
+	detector    *detector.Detector   // who is gone
+	fitness     *fitness.Monitor     // which running nodes to avoid
+	meta        *meta.Meta           // what all nodes agree on
+	trace       *trace.Recorder      // the way of recent messages; nil: off
+	tap         *tap.Tap             // copies messages for those who watch
+	intake      *ingest.Intake       // the way into the log
+	host        *shard.Host          // the replicas that live here
+	router      *route.Router        // finds the leader of any shard
+	stops       health.PlannedStops
+	alarms      *health.Alarms           // of this node
+	coordinator *coordinator.Coordinator // reaches the whole cluster
+	server      *httpapi.Server
+	services    services
+	pubsub      *pubsub.Hub   // from node to node, for subscribers
+	sessions    lateSessions  // the same, as the shards see it
+	hub         *alerts.Hub   // live anomaly events
+	tickets     *tickets.Keys // of TLS sessions
+	shared      *sharedPort   // for MQTT and the API; nil: each has its own
+	alerts      *live.Alerts  // who is told of them
+	notifier    *notify.Service
+	broker      atomic.Pointer[broker.Broker] // MQTT; nil until the node serves
+	coapTLS     *tls.Config                   // nil without a DTLS certificate
 
 	damage  error                            // what ended the run before this one, nil for the first
 	failed  chan error                       // what ends this one
@@ -367,7 +373,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 	group := n.log.Group(meta.Group)
 	group.SetFloor(1<<64 - 1) // its state is in its snapshots: nothing else needs its log
 	n.meta, err = meta.Open(n.logger, n.registry, cfg, meta.Deps{
-		Stores: group, Snapshots: snaps, Dir: dir, Transport: n.peers, Forwarder: n.peers,
+		Stores: group, Snapshots: snaps, Dir: dir, Transport: n.peers, Forwarder: metaForwarder{n.mux},
 		Contacts: n.gossip.Peers, Alive: n.alive, BadDisk: n.avoidsLeading, Unfit: n.fitness.Unfit, OnCorrupt: n.onCorruptSnapshot,
 	})
 	if err != nil {
@@ -386,7 +392,7 @@ func (n *node) openMeta(ctx context.Context) (func() error, error) {
 
 func (n *node) openShards(ctx context.Context) (func() error, error) {
 	var err error
-	if n.hub, err = server.NewHub(); err != nil {
+	if n.hub, err = alerts.NewHub(); err != nil {
 		return nil, err
 	}
 	copies, err := n.openArchive()
@@ -421,7 +427,7 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 		Behind:      n.intake.Behind,
 		Paused:      n.paused, Others: earlier, Layout: n.layout,
 		Feature: func() uint32 { return n.meta.State().Feature }, HealthRules: n.healthRules.Load,
-		Meta: n.meta, Copies: backend.ShardCopies(), RolledBack: n.rolledBack,
+		Meta: n.meta, Copies: kinds.ShardCopies(), Hold: hold.Policy(n.rolledBack), Features: components.New, Streams: alerts.Streams(),
 		Starting: func() bool { return !n.serving.Load() },
 		BadDisk:  n.avoidsLeading, Unfit: n.fitness.Unfit, Complete: n.complete, Drop: n.drop, KeepRows: n.keepRows, StoredUpTo: n.storedUpTo, Settled: rebalance.Settled(n.logger, n.meta), Sessions: &n.sessions, Trace: n.trace,
 	})
@@ -449,15 +455,9 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 			n.meta.LeaderDown(e.Peer)
 		}
 	})
-	var watch sync.WaitGroup                              // over what uses the host
-	watch.Go(func() { n.clocks.Run(ctx, n.otherClocks) }) // before the API, which checks expiry without a quorum, too
-	watch.Go(func() { n.alerts.Run(ctx) })
-	watch.Go(func() { n.host.Run(ctx, n.router) })
-	watch.Go(func() { n.jobs.Run(ctx) })
-	watch.Go(func() { n.restraints.Run(ctx, n.groupsOf) })
-	watch.Go(func() { n.feed.Run(ctx) })
-	watch.Go(func() { n.audit.Run(ctx, n.sendAudit) })
-	n.peers.serveShards(ctx, n.host)
+	var watch sync.WaitGroup // over what uses the host
+	startServices(ctx, &watch, n.hostServices())
+	n.peers.Serve(ctx, n.host)
 	n.login.Shards, n.login.Changed = n.router, n.credentialChanged
 	n.openShadows()
 	n.openNotifications()
@@ -466,27 +466,17 @@ func (n *node) openShards(ctx context.Context) (func() error, error) {
 	n.addAlarms()
 	n.openTier()
 	n.registerHealth()
-	n.openBackend()
-	n.backend.ServeUsage(n.measureUsage)
+	n.openServices()
 	n.openSites()
-	remember := n.rememberAlarms()
-	watch.Go(func() { remember(ctx) })
-	watch.Go(func() { n.cleanup.Run(ctx) })
-	watch.Go(func() { n.admission.Run(ctx, n.host, n.otherSpaces) })
-	watch.Go(func() { n.memory.Run(ctx, measuredNode{n}) })
 	if n.stores.files != nil {
 		n.serveSegments()
-		watch.Go(func() { n.stores.files.Run(ctx, segmentPeers{n}, n.host, !n.identity.Joined()) })
-		watch.Go(func() { n.stores.files.Maintain(ctx, n.host.Load, n.storeFailed) })
 	}
-	if copies != nil {
-		watch.Go(func() { copies(ctx) })
-	}
+	startServices(ctx, &watch, n.resourceServices(copies))
 	return func() error {
 		cancel()
 		watch.Wait()
 		n.hub.Close()
-		n.peers.interrupt()
+		n.peers.Interrupt()
 		return n.host.Close()
 	}, nil
 }
@@ -567,49 +557,8 @@ func (n *node) joinAndIngest(ctx context.Context) (func() error, error) {
 		following.Wait()
 		return n.closePubsub()
 	}
-	following.Go(func() {
-		if err := replicas.Run(ctx); err != nil {
-			n.fail(err)
-		}
-	})
-	following.Go(func() { n.followLevel(ctx) })
-	following.Go(func() { conversion.Run(ctx, n.logger, n.meta, n.settings) })
-	following.Go(func() { n.headroom.Run(ctx, n.headroomSample) })
-	following.Go(func() { n.settings.Run(ctx) })
-	following.Go(func() { n.access.Run(ctx, n.logger) })
-	following.Go(func() { n.offerAuthority(ctx) })
-	following.Go(func() { n.offerEndpoint(ctx) })
-	following.Go(func() { n.policies.Run(ctx) })
-	following.Go(func() { n.tokens.Reseal(ctx, n.settings) })
-	following.Go(func() { n.notifier.Reseal(ctx) })
-	following.Go(func() { n.settings.KeepSealed(ctx) })
-	following.Go(func() { n.vault.Run(ctx, n.logger, n.login.Registry) })
-	following.Go(func() { n.actOutside(ctx, n.notifier.Run) })
-	if !n.isolated() {
-		following.Go(func() { n.updates.rollouts.Run(ctx) })
-	}
-	following.Go(func() { n.tokens.Run(ctx, n.settings.Change) })
-	inherited := detection.Control{Documents: n.settings, Shards: n.router.Detections}
-	following.Go(func() { inherited.Inherit(ctx, n.logger, n.meta.IsLeader) })
-	following.Go(func() { n.mover().Run(ctx) })
-	following.Go(func() { n.keepStore(ctx) })
-	following.Go(func() { n.migration.Run(ctx) })
-	following.Go(func() { n.applyRetention(ctx) })
-	following.Go(func() { n.watchGrace(ctx) })
-	following.Go(func() { n.watchHold(ctx) })
-	following.Go(func() { n.expectBackups(ctx) })
-	following.Go(func() { n.keepLimits(ctx) })
-	following.Go(func() { n.maintainTier(ctx) })
-	following.Go(func() { n.copyDeclarations(ctx) })
-	following.Go(func() { n.runFirmware(ctx) })
-	following.Go(func() { n.expeller().Run(ctx) })
-	following.Go(func() { n.shareTickets(ctx) })
-	following.Go(func() { n.sharePasswordDigests(ctx) })
-	following.Go(func() { n.login.Run(ctx) })
-	following.Go(func() { n.exporter.Run(ctx, n.exportedAlarms) })
-	following.Go(func() { n.sites.Run(ctx) })
 	n.openSiteMonitor()
-	following.Go(func() { n.siteMonitor.Run(ctx) })
+	startServices(ctx, &following, n.memberServices(replicas))
 	pl, err := ingest.New(n.logger, n.registry, ingest.Config{
 		Origin: n.identity.Peer(), Epoch: epoch, Shards: n.meta.State().Shards, BytesOpenMax: 256 << 20, Linger: n.cfg.WAL.batchDelay(),
 		Target: n.cfg.MQTT.CommitTarget, Trace: n.trace, Replayed: n.host.Recovered,

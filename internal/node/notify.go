@@ -25,7 +25,7 @@ func (n *node) openNotifications() {
 		Node: n.identity.Node(), Nodes: n.nodes, Meta: n.meta, Settings: n.settings, Shards: n.router, Keys: n.settingsKeys(),
 		Now: func() time.Time { return n.sys.clock.Wall(time.Now()).UTC() },
 		Alarms: func(ctx context.Context) ([]alarm.Alarm, error) {
-			status, err := n.backend.Status(ctx)
+			status, err := n.services.operations.Status(ctx)
 			return n.stops.Unexplained(status.AlarmDetails, time.Now()), err
 		},
 		Suspected: n.suspects, UnsavedFile: filepath.Join(n.cfg.Node.Data, "alarm-notifications"),

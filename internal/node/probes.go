@@ -11,12 +11,12 @@ import (
 
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/control/fitness"
-	"github.com/sluice-iot/sluice/internal/server/backend"
+	"github.com/sluice-iot/sluice/internal/features/operations"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// probes implements api.Probes.
+// probes implements operations.Probes.
 type probes struct {
 	*node
 	done  atomic.Bool
@@ -27,7 +27,7 @@ type probes struct {
 // probeMax bounds the question to the other nodes; an orchestrator waits a few seconds for a probe.
 const probeMax = 2 * time.Second
 
-// Started implements api.Probes.
+// Started implements operations.Probes.
 func (p *probes) Started(ctx context.Context) error {
 	if p.done.Load() {
 		return nil
@@ -46,7 +46,7 @@ func (p *probes) Started(ctx context.Context) error {
 		return fmt.Errorf("query the leaders' log positions: %w", err)
 	}
 	st := p.meta.State()
-	mine := slices.DeleteFunc(backend.View(st, views), func(s v1.Shard) bool { return !st.Table[s.ID].Has(p.identity.Node()) })
+	mine := slices.DeleteFunc(operations.View(st, views), func(s v1.Shard) bool { return !st.Table[s.ID].Has(p.identity.Node()) })
 	// A shard that stays without a leader must not keep the node from serving the others for ever.
 	patient := time.Since(*p.joined.Load()) < startingMax
 	if err := p.goals.reached(mine, views[p.identity.Peer()], patient); err != nil {
@@ -92,7 +92,7 @@ func (g *goals) reached(shards []v1.Shard, replicas []rpc.ReplicaStatus, waitFor
 	return nil
 }
 
-// Serving implements api.Probes.
+// Serving implements operations.Probes.
 func (p *probes) Serving(context.Context) error {
 	if err := p.member(); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (n *node) inMinority() bool {
 	return replicas > 0 && n.host.Leadership().Leaderless == replicas && 2*len(n.reachablePeers()) < len(n.meta.Peers())
 }
 
-// Fit implements api.FitnessProbe.
+// Fit returns an error if the node should get no new clients.
 func (p *probes) Fit(grace time.Duration) error {
 	if p.fitness.Grade() == fitness.Unfit && time.Since(*p.joined.Load()) >= grace {
 		return errors.New("the node is unfit, and other nodes can serve its clients: see sluice status")

@@ -14,11 +14,13 @@ import (
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/internal/control/agreement"
 	"github.com/sluice-iot/sluice/internal/control/recovery"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	"github.com/sluice-iot/sluice/internal/features/components"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/features/retention"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/route"
 	"github.com/sluice-iot/sluice/shard/rpc"
+	"github.com/sluice-iot/sluice/shard/transport"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/store/bucket"
@@ -54,8 +56,9 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 	}
 	defer func() { err = errors.Join(err, n.stores.close()) }()
 	s := recovery.Node{
-		Amend:  pauseRetention,
-		Logger: logger, Identity: n.identity, Data: cfg.Node.Data, Meta: n.log.Group(meta.Group),
+		Features: components.New,
+		Amend:    pauseRetention,
+		Logger:   logger, Identity: n.identity, Data: cfg.Node.Data, Meta: n.log.Group(meta.Group),
 		Shard: func(id telemetry.ShardID) shard.Log { return n.log.Group(rpc.GroupOf(id)) },
 		CheckStore: func(ctx context.Context, remembered string) (warning string, err error) {
 			ctx, cancel := context.WithTimeout(ctx, compareMax)
@@ -63,7 +66,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 			return agreement.Compare(ctx, remembered, cfg.databaseIdentity())
 		},
 		Replica: func(ctx context.Context, m *mux.Mux, peer string, id telemetry.ShardID) (open bool, last uint64, err error) {
-			r, err := route.New(n.identity.Peer(), nil, newPeers(m, n.log.Full), nil).Member(ctx, peer, id, false)
+			r, err := route.New(n.identity.Peer(), nil, transport.New(m, n.log.Full), nil).Member(ctx, peer, id, false)
 			return r.Incarnation > 0, r.Last, err
 		},
 	}
@@ -87,7 +90,7 @@ func Recover(ctx context.Context, logger *slog.Logger, cfg Config, r recovery.Re
 	}
 	out, err = s.Recover(ctx, r)
 	if err == nil { // the operator has chosen these directories, whatever their age
-		err = errors.Join(fencing.Reset(n.log.Group(meta.Group)), n.deferHold(hold.Recovery))
+		err = errors.Join(fencing.Reset(n.log.Group(meta.Group)), n.deferHold(holdstate.Recovery))
 	}
 	record(err)
 	return out, err

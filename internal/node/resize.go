@@ -10,8 +10,8 @@ import (
 	"github.com/sluice-iot/sluice/broker/awsiot"
 	"github.com/sluice-iot/sluice/broker/ingest"
 	"github.com/sluice-iot/sluice/internal/control/reshard"
+	"github.com/sluice-iot/sluice/internal/features/operations"
 	"github.com/sluice-iot/sluice/internal/lib/gate"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -30,8 +30,8 @@ func (r *resizing) lastPause() time.Duration {
 	return 0
 }
 
-func (n *node) resizer() *backend.Resizer {
-	return &backend.Resizer{Meta: n.meta, Shards: n.router, Nodes: n.nodes, Guard: n.guard(), Decide: n.operator().Decide, LastPause: n.resizing.lastPause}
+func (n *node) resizer() *operations.Resizer {
+	return &operations.Resizer{Meta: n.meta, Shards: n.router, Nodes: n.nodes, Guard: n.guard(), Decide: n.operator().Decide, LastPause: n.resizing.lastPause}
 }
 
 func (n *node) resized() bool { return n.meta.State().Resized() }

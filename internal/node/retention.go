@@ -67,7 +67,7 @@ func (n *node) watchGrace(ctx context.Context) {
 		began := time.Now()
 		if !n.meta.IsLeader() {
 			n.graceNotice.Store(nil)
-		} else if text, err := n.backend.GraceNotice(ctx); err == nil { // unavailable shards have their own alarm
+		} else if text, err := n.services.retention.GraceNotice(ctx); err == nil { // unavailable shards have their own alarm
 			n.graceNotice.Store(&text)
 		}
 		pause = min(max(interval, restFactor*time.Since(began)), 10*interval)

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/broker/pubsub"
-	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -78,5 +78,7 @@ func (r sessionRounds) Delay(awaited bool) time.Duration {
 
 // Submit implements pubsub.Rounds.
 func (r sessionRounds) Submit(id telemetry.ShardID, batch []byte, done func([]byte, error)) {
-	r.n.router.Propose(id, shard.RoundRequest(session.Request(batch)), done)
+	r.n.router.Propose(id, rpc.Proposal{Data: session.Request(batch), InRound: true}, func(answer rpc.Answer, err error) {
+		done(answer.Bytes(), err)
+	})
 }

@@ -2,9 +2,9 @@ package node
 
 import (
 	"github.com/sluice-iot/sluice/cluster/settings"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 )
 
 // sealed encrypts those documents of a kind that have secrets.
@@ -15,6 +15,6 @@ func (n *node) sealed(kind settings.Kind, hasSecrets func(text string) bool) set
 }
 
 func (n *node) templateHasSecrets(text string) bool {
-	fields := backend.SecretFieldsOf(n.meta.State())
+	fields := kinds.SecretFieldsOf(n.meta.State())
 	return fields.Text(text, provision.DeclaredSecrets(text, fields), redact.Hide) != text
 }

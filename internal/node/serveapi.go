@@ -6,65 +6,21 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/features/sites"
 	"github.com/sluice-iot/sluice/internal/lib/slowlink"
 	"github.com/sluice-iot/sluice/internal/lib/tlsfiles"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 )
 
 func (n *node) serveHTTP(ctx context.Context) (func() error, error) {
-	n.backend.DeleteSite = n.sites.Delete
-	parts := n.backend.API()
-	parts.Events = n.hub
-	parts.Gatherer = n.registry
-	parts.Audit = n.audit
-	parts.Alerts = n.alertHistory()
-	parts.Buckets = n.router
-	parts.Exports = n.router
-	parts.PromQL = n.router
-	parts.Commands = guardedCommands{n.commands, n}
-	parts.Notifications = guardedNotifications{n.notifier, n}
-	connectors := n.connectorService()
-	services := backend.SettingServices{Receivers: n.notifier, Connectors: connectors, Peers: n.openComparisons(), Sinks: connectors}
-	services.Jobs = n.jobs
-	services.Sites = n.sites
-	parts.Connectors, parts.Peers = services.Connectors, services.Peers
-	parts.Settings = n.backend.DeclaredSettings(services)
-	parts.Models = n.modelService()
-	parts.Sites, parts.Entry = n.sites, sites.Entry{Service: n.provision, Sites: n.sites}
-	parts.Probes = &probes{node: n}
-	parts.Shadows, parts.Backups = n.shadows, n.backups
-	parts.Firmware = n.updates.library
-	parts.Rollouts = n.updates.rollouts
-	parts.HawkBit = n.updates.hawkBit
-	parts.Downloads = n.updates.library
 	guard, err := n.openGuard(ctx)
 	if err != nil {
 		return nil, err
 	}
-	parts.Guard = guard
 	n.httpGuard.Store(guard)
-	parts.Jobs = n.jobs
-	parts.Holds = n.holds()
-	parts.Configuration = n.backend
-	parts.Cleanup = n.backend
-	parts.Listeners = n.deviceListeners
-	parts.Migration = n.migration
-	parts.Feed = n.feed
-	parts.TagTracker = &n.deviceTags
-	parts.Sensors = n.sensors
-	parts.Resizer, parts.Pause = n.resizer(), &n.resizing.requests
-	cfg := server.Config{Node: n.identity.Node(), Version: n.version, Middleware: n.cfg.HTTP.checkHost, BeforeRead: n.awaitSettings}
-	cfg.HeaderTimeout = n.cfg.HTTP.HeaderTimeout
-	cfg.Unfinished = n.httpUnfinished
-	memory := n.cfg.Node.resources().MemoryBytes
-	cfg.InflightBytesMax = min(64<<20, max(1<<20, memory/32))
-	cfg.UploadBytesMax = min(1<<30, memory/8)
-	srv, err := server.New(n.logger, n.registry, cfg, parts)
+	srv, err := n.newServer(guard)
 	if err != nil {
 		return nil, err
 	}
+	n.server = srv
 	if err := n.mountConsole(srv); err != nil {
 		return nil, err
 	}

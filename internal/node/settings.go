@@ -18,13 +18,13 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/limits"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
 	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
 	"github.com/sluice-iot/sluice/internal/features/backup/backupwatch"
 	"github.com/sluice-iot/sluice/internal/features/connectors"
 	"github.com/sluice-iot/sluice/internal/features/identity/devices"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 	"github.com/sluice-iot/sluice/internal/features/models"
 	"github.com/sluice-iot/sluice/internal/features/sites"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
@@ -47,7 +47,7 @@ func (n *node) openSettings() {
 	}
 	n.tokens.UseKeyring(token.Keyring{n.cfg.Cluster.Secret, n.cfg.Cluster.OtherSecret})
 	n.openRetention()
-	kinds := backend.SettingDocuments(backend.SettingParts{
+	kinds := kinds.SettingDocuments(kinds.SettingParts{
 		Keys:   n.settingsKeys(),
 		Mapper: n.mapper,
 		People: &n.people,

@@ -14,6 +14,7 @@ func RunSimulated(ctx context.Context, logger *slog.Logger, machine simhost.Mach
 	configure(&cfg)
 	cfg.defaults()
 	sys := system{listen: machine.Listen, dial: machine.Dial, newGossip: machine.Gossip, disk: machine.Disk, clock: machine.Clock, logLinger: -1, found: newDamages()}
+	sys.rewire = machine.Rewire
 	sys.born = func(n *node) { machine.Started(n.parts) }
 	var damage error
 	for {
@@ -36,5 +37,8 @@ func RunOnMachine(ctx context.Context, log *obs.Log, version string, cfg Config,
 }
 
 func (n *node) parts() simhost.Parts {
-	return simhost.Parts{Serving: n.serving.Load(), Identity: n.identity, Gossip: n.gossip, Meta: n.meta, Host: n.host, Router: n.router}
+	return simhost.Parts{
+		Serving: n.serving.Load(), Identity: n.identity, Gossip: n.gossip, Meta: n.meta,
+		Host: n.host, Router: n.router, Server: n.server, Events: n.hub,
+	}
 }

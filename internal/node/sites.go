@@ -21,7 +21,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// openSites connects the service for edge agents. It needs the backend.
+// openSites connects the service for edge agents. It needs the other services.
 func (n *node) openSites() {
 	n.sites.Open(sites.Deps{
 		Node: string(n.identity.Node()), Documents: n.settings, Shards: n.router, Provision: n.provision,
@@ -29,7 +29,7 @@ func (n *node) openSites() {
 		Endpoint:  n.siteEndpoint,
 		ClusterID: n.identity.ClusterID, History: n.ledHistory, Call: n.router.Call,
 		WatchesInputs: func() bool { return rules.WatchesInputs(n.meta.State().Settings[health.Settings].Texts) },
-		InForce:       n.backend.AwaitSettings, Account: n.login.Account, DeleteDevice: n.backend.DeleteDevice, Alert: n.siteAlert,
+		InForce:       n.coordinator.AwaitSettings, Account: n.login.Account, DeleteDevice: n.services.fleet.DeleteDevice, Alert: n.siteAlert,
 		RangeDeletions: n.recentRangeDeletions,
 		Ingest: func(p *telemetry.Publish, forSubscribers func() []*session.Message, done func(telemetry.Result)) {
 			n.intake.Publish(p, n.pubsub.AnnounceFunc(forSubscribers, done))

@@ -10,7 +10,7 @@ import (
 // settingsWait is how long a query waits for a starting node. With a quorum, joining takes a fraction of that.
 const settingsWait = 3 * time.Second
 
-// awaitSettings implements api.Config.BeforeRead. Until a node has caught up with the meta group, its sensor declarations
+// awaitSettings implements httpapi.Config.BeforeRead. Until a node has caught up with the meta group, its sensor declarations
 // and mappings may be outdated or missing, so a query that begins earlier must not succeed.
 func (n *node) awaitSettings(ctx context.Context) context.Context {
 	select {

@@ -12,6 +12,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/obs"
 	"github.com/sluice-iot/sluice/internal/lib/sentry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/node/simhost"
 )
 
 // system is what a node takes from its machine: the network, the disk, the wall
@@ -29,6 +30,7 @@ type system struct {
 	errors    *sentry.Reporter                                         // of the process; may be nil
 	found     *damages                                                 // that outlive a life; nil: of this one
 	store     *agreement.Choice                                        // the same; nil: of this one
+	rewire    func(*simhost.API)                                       // may be nil
 	born      func(*node)                                              // is told of every life
 }
 

@@ -22,11 +22,11 @@
 //
 // # To add a feature
 //
-//   - a package here whose State implements [Component]; attributes is a small one to begin with
+//   - a package whose State implements [Component]; attributes is a small one to begin with
 //   - its [Taker], by which its state follows devices to other shards
 //   - its owners, its memory and the end of its entries; see package internal/lib/footprint
-//   - a line in newState (shard/machine/components.go)
-//   - its routes in package api, which reach it through shard/route: Call, Once and Query
+//   - a line in internal/features/components
+//   - its routes, which reach it through shard/route: Call, Once and Query
 //
 // What an entry has to tell clients is a [Notice].
 //

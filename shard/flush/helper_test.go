@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/internal/machinetest"
@@ -48,7 +49,7 @@ type rig struct {
 
 func newRig(tb testing.TB) *rig {
 	log := entries{}
-	return &rig{tb: tb, Machine: machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Log: log}), log: log}
+	return &rig{tb: tb, Machine: machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: log}), log: log}
 }
 
 // entry appends one entry to the log and applies it.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -79,7 +80,7 @@ func (r *member) open() {
 		r.trio.t.Fatal(err)
 	}
 	r.files = files{st}
-	r.Machine = machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Log: r.trio.log})
+	r.Machine = machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: r.trio.log})
 	r.f = New(quiet(), nil, Config{Interval: time.Hour, RowsMax: 700, AtOnce: 1}, r.files, nil).Flusher(3, r.Machine, r)
 }
 

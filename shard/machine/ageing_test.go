@@ -37,7 +37,7 @@ func TestEveryComponentNamesItsEndAndOwners(t *testing.T) {
 	r.account(credentials.Add, "small")
 	for _, c := range r.components {
 		if c.Ending() == "" || c.UnchargedBytes() < 0 {
-			t.Errorf("%s ends %q and has %d uncharged bytes", c.name, c.Ending(), c.UnchargedBytes())
+			t.Errorf("%s ends %q and has %d uncharged bytes", c.Name, c.Ending(), c.UnchargedBytes())
 		}
 		c.Holdings(&sync.Mutex{})
 	}

@@ -9,13 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
-	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/shard/device"
-	"github.com/sluice-iot/sluice/shard/device/credentials"
-	"github.com/sluice-iot/sluice/shard/device/lifecycle"
 	"github.com/sluice-iot/sluice/shard/device/readings"
-	"github.com/sluice-iot/sluice/shard/device/session"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -122,14 +117,6 @@ func (m *Machine) MarkUnflushed() {
 	}
 }
 
-// EndCommands ends the open commands for a restore at the time now, and counts them. The index stays.
-func (m *Machine) EndCommands(now int64) (ended int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c, _ := m.component(commandstate.Kind) // every shard has it
-	return c.(*commandstate.State).EndRestored(now)
-}
-
 // SwitchedAt is the index at which the shard last switched to another number of shards; 0 if it never has.
 func (m *Machine) SwitchedAt() uint64 {
 	m.mu.Lock()
@@ -165,19 +152,16 @@ func (e *MisplacedError) Error() string {
 	return fmt.Sprintf("%d keys of its %s belong to other shards, for example %q to shard %d", e.Keys, e.Component, e.Key, e.Home)
 }
 
-// keyedKinds are the components whose keys are all in the shard that their hash names. Others keep records of devices that have left.
-var keyedKinds = []device.Kind{Devices, credentials.Kind, session.Kind, shadowstate.Kind, commandstate.Kind, lifecycle.Kind}
-
 // CheckPlacement returns a *MisplacedError unless all devices, clients and retained messages hash to this one of count shards.
 func (m *Machine) CheckPlacement(count uint32) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	scratch := m.blank(Config{Shard: m.shard, Detector: m.cfg.Detector})
+	scratch := m.blank(Config{Shard: m.shard, Detector: m.cfg.Detector, Features: m.cfg.Features})
 	for i, c := range m.components {
-		if !slices.Contains(keyedKinds, c.kind) {
+		if !c.Keyed {
 			continue
 		}
-		found := &MisplacedError{Component: c.name}
+		found := &MisplacedError{Component: c.Name}
 		check := func(key string) bool {
 			if home := telemetry.ShardOf(key, count); home != m.shard {
 				if found.Keys++; found.Keys == 1 || key < found.Key {
@@ -186,14 +170,14 @@ func (m *Machine) CheckPlacement(count uint32) error {
 			}
 			return false
 		}
-		if c.kind == Devices { // its Take also asks for deletions, which stay with the rows
+		if c.Kind == Devices { // its Take also asks for deletions, which stay with the rows
 			for dev := range m.devices.Devices.Len() {
 				if id := m.devices.Devices.Peek(dev).ID; id != "" {
 					check(id)
 				}
 			}
 		} else { // a move that takes nothing visits every key
-			scratch.components[i].Take(c.Component, &device.Move{Has: check, Home: func(string) bool { return false }})
+			scratch.components[i].Take(c.State, &device.Move{Has: check, Home: func(string) bool { return false }})
 		}
 		if found.Keys > 0 {
 			return found

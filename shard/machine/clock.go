@@ -24,7 +24,7 @@ func ClockEntry(now int64) []byte {
 // clocked are the components that remember such times.
 func (s *state) clocked(yield func(device.Clocked) bool) {
 	for i := range s.components {
-		if c, ok := s.components[i].Component.(device.Clocked); ok && !yield(c) {
+		if c, ok := s.components[i].State.(device.Clocked); ok && !yield(c) {
 			return
 		}
 	}

@@ -1,18 +1,6 @@
 package machine
 
 import (
-	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
-	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
-	"github.com/sluice-iot/sluice/internal/features/apply/ownership"
-	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
-	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/actions"
-	"github.com/sluice-iot/sluice/internal/features/firmware/state/watch"
-	"github.com/sluice-iot/sluice/internal/features/hold"
-	jobstate "github.com/sluice-iot/sluice/internal/features/jobs/state"
-	"github.com/sluice-iot/sluice/internal/features/jobs/state/catalog"
-	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
-	"github.com/sluice-iot/sluice/internal/lib/footprint"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/device/attributes"
@@ -29,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/states"
 	"github.com/sluice-iot/sluice/shard/device/targets"
 	"github.com/sluice-iot/sluice/shard/device/tombstones"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/store/tier"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -48,25 +37,22 @@ type state struct {
 	readings    *readings.State
 	sessions    *session.Component
 	credentials *credentials.Accounts
-	shadows     *shadowstate.State
 	lifecycle   *lifecycle.State
 	health      *health.State
-	rules       *rules.State
 	sensors     *sensor.State
 	fleet       *targets.Fleet
-	jobs        *jobstate.State
 	handover    *handover
 	timelines   *timelines
 	feed        *feed.State
 	tier        *tierState
 	grace       *keeping.Grace
+	features    extension.Features
 	departed    *departed.State
-	hold        *hold.State
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
 	reclaim      reclaim
 
-	components []component
+	components []extension.Component
 	pending    pending
 	parking    *parking // of the snapshot that was restored; nil: it fitted into memory
 }
@@ -80,92 +66,51 @@ func newState(cfg *Config) *state {
 	s.credentials = credentials.New(func(at device.At, id string) { s.forget(at, id, false) })
 	s.sessions.Admit, s.readings.Barred, s.credentials.Left = s.credentials.Admit, s.credentials.Deleted, s.sessions.Clear
 	s.newFleet()
-	s.jobs = jobstate.New(s.fleet, s.notify)
-	s.shadows = shadowstate.New(cfg.Dir, s.notify)
-	queues := commandstate.New(recipients{s}, s.notify)
 	shared := &s.devices.Budget
-	s.sessions.Budget, s.credentials.Budget, s.shadows.Budget, queues.Budget = shared, shared, shared, shared
-	records := catalog.New(s.notify)
-	s.jobs.Budget, records.Budget = shared, shared
+	s.sessions.Budget = shared
+	s.credentials.Budget = shared
 	s.grace = keeping.NewGrace()
 	s.departed = departed.New()
 	s.attributes.OnRegroup = s.regrouped
 	s.newSensors()
-	s.newRules(queues)
-	s.newHold(queues)
 	s.pending.retain = cfg.Retain
 	s.feed = feed.New()
 	s.tier = &tierState{&tier.Catalog{}}
 	s.readings.HasConsumers = func() bool { return s.feed.Since > 0 }
-	rollouts := watch.New(s.devices, s.fleet, s.jobs)
-	s.anomalies.Listener = rollouts
-	alerts := alertlog.New(s.anomalies, s.alertFacts)
-	s.anomalies.Observer = alerts.Observe
-	// What a shard hosts. A new feature needs a line here, and nothing else in this package. Those that refer to
-	// devices by their numbers come behind them. The type of the list demands owners, a charge and an end of each.
-	s.components = []component{
-		{Devices, "devices", 3, devices{s}},
-		{attributes.Kind, "attributes", attributes.VersionHistory, s.attributes},
-		{anomalies.Kind, "anomalies", anomalies.VersionFlat + anomalies.VersionGraded + anomalies.VersionTracked, s.anomalies},
-		{readings.Kind, "readings", readings.VersionNative, s.readings},
-		{quarantine.Kind, "quarantine", 1, s.quarantine},
-		{session.Kind, "sessions", 1, s.sessions},
-		{credentials.Kind, "credentials", 1, s.credentials},
-		{chain.Kind, "audit", 1, chain.New()},
-		{jobstate.Kind, "jobs", 1, s.jobs},
-		{catalog.Kind, "job catalog", 1, records},
-		{commandstate.Kind, "commands", 1, queues},
-		{shadowstate.Kind, "shadows", 1, s.shadows},
-		{watch.Kind, "rollouts", 1, rollouts},
-		{actions.Kind, "hawkbit", 1, actions.New()},
-		{lifecycle.Kind, "lifecycle", 1, s.lifecycle},
-		{health.Kind, "health", 1, s.health},
-		{rules.Kind, "rules", rules.VersionPlans, s.rules},
-		{rules.NoDataKind, "inputs of rules", 1, rules.NewNoData(s.rules)},
-		{alertlog.Kind, "alert log", alertlog.Version, alerts},
-		{Handover, "handover", 1, s.handover},
-		{timelinesKind, "timelines", 1, s.timelines},
-		{states.Kind, "states", 1, s.readings.States},
-		{rangesKind, "range deletions", tombstones.VersionAttributes, ranges{s.readings.Tombstones, s}},
-		{feed.Kind, "feed", 1, s.feed},
-		{anomalies.EdgeKind, "edge alerts", 1, s.anomalies.Edge},
-		{budgetKind, "memory budget", quotasVersion, budget{shared, s}},
-		{fullNamesKind, "full names", 1, s.readings.FullNames},
-		{tierKind, "tier", 1, s.tier},
-		{keeping.Component, "former groups", 1, s.grace},
-		{ownership.Kind, "membership claims", 1, ownership.NewClaims()},
-		{sensor.Component, "sensors", 1, s.sensors},
-		{readings.BridgedKind, "bridged topics", 1, s.readings.Bridged},
-		{meaningsKind, "meanings", 1, meanings{s}},
-		{departed.Kind, "deleted devices", 1, s.departed},
-		{hold.Component, "hold", 1, s.hold},
-	}
+	s.features = cfg.Features(s.core(cfg.Dir))
+	s.components = inSnapshotOrder(append([]extension.Component{
+		{Kind: Devices, Name: "devices", Version: 3, State: devices{s}, Keyed: true},
+		{Kind: attributes.Kind, Name: "attributes", Version: attributes.VersionHistory, State: s.attributes},
+		{Kind: anomalies.Kind, Name: "anomalies", Version: anomalies.VersionFlat + anomalies.VersionGraded + anomalies.VersionTracked, State: s.anomalies},
+		{Kind: readings.Kind, Name: "readings", Version: readings.VersionNative, State: s.readings},
+		{Kind: quarantine.Kind, Name: "quarantine", Version: 1, State: s.quarantine},
+		{Kind: session.Kind, Name: "sessions", Version: 1, State: s.sessions, Keyed: true},
+		{Kind: credentials.Kind, Name: "credentials", Version: 1, State: s.credentials, Keyed: true},
+		{Kind: lifecycle.Kind, Name: "lifecycle", Version: 1, State: s.lifecycle, Keyed: true},
+		{Kind: health.Kind, Name: "health", Version: 1, State: s.health},
+		{Kind: Handover, Name: "handover", Version: 1, State: s.handover},
+		{Kind: timelinesKind, Name: "timelines", Version: 1, State: s.timelines},
+		{Kind: states.Kind, Name: "states", Version: 1, State: s.readings.States},
+		{Kind: rangesKind, Name: "range deletions", Version: tombstones.VersionAttributes, State: ranges{s.readings.Tombstones, s}},
+		{Kind: feed.Kind, Name: "feed", Version: 1, State: s.feed},
+		{Kind: anomalies.EdgeKind, Name: "edge alerts", Version: 1, State: s.anomalies.Edge},
+		{Kind: budgetKind, Name: "memory budget", Version: quotasVersion, State: budget{shared, s}},
+		{Kind: fullNamesKind, Name: "full names", Version: 1, State: s.readings.FullNames},
+		{Kind: tierKind, Name: "tier", Version: 1, State: s.tier},
+		{Kind: keeping.Component, Name: "former groups", Version: 1, State: s.grace},
+		{Kind: sensor.Component, Name: "sensors", Version: 1, State: s.sensors},
+		{Kind: readings.BridgedKind, Name: "bridged topics", Version: 1, State: s.readings.Bridged},
+		{Kind: meaningsKind, Name: "meanings", Version: 1, State: meanings{s}},
+		{Kind: departed.Kind, Name: "deleted devices", Version: 1, State: s.departed},
+	}, s.features.Components()...))
 	return s
-}
-
-// notify is the device.Notify of the components.
-func (s *state) notify(at device.At, n device.Notice) { s.sessions.Notify(at, n) }
-
-// component is one of them, with the name of its part of a snapshot and the latest version that can be read.
-type component struct {
-	kind    device.Kind
-	name    string
-	version uint64
-	Component
-}
-
-// Component is what a shard demands of a feature's state.
-type Component interface {
-	device.Component
-	device.Taker
-	footprint.Accountable
 }
 
 // component finds the one that a request is for.
 func (s *state) component(kind device.Kind) (device.Component, error) {
 	for i := range s.components {
-		if s.components[i].kind == kind {
-			return s.components[i].Component, nil
+		if s.components[i].Kind == kind {
+			return s.components[i].State, nil
 		}
 	}
 	return nil, &KindError{Kind: EntryKind(kind)}

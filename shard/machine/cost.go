@@ -8,8 +8,6 @@ const (
 	entryCost   = 15 * time.Microsecond
 	messageCost = 2 * time.Microsecond
 	readingCost = 1 * time.Microsecond
-
-	executionCost = 10 * time.Microsecond // of each change of a job's execution, with its notices
 )
 
 // ApplyCost estimates the CPU time of applying all entries that this Machine has been given. It is not part of the replicated state.

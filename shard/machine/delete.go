@@ -60,7 +60,7 @@ func (d devices) Apply(at device.At, request []byte) ([]byte, error) {
 	out := wire.AppendUint(nil, uint64(len(ids)))
 	for _, id := range ids {
 		_, known := d.devices.Find(id)
-		known = known || d.shadows.Has(id)
+		known = known || d.features.HasDevice(id)
 		node, epoch, session := d.sessions.Connection(id)
 		if data {
 			d.devices.Deleted.Put(d.deletion(at, id))
@@ -104,7 +104,7 @@ func (d devices) deletion(at device.At, id string) telemetry.Deletion {
 // forget takes a device out of everything that the shard has.
 func (s *state) forget(at device.At, id string, data bool) {
 	for i := range s.components {
-		if c, ok := s.components[i].Component.(device.Forgetter); ok {
+		if c, ok := s.components[i].State.(device.Forgetter); ok {
 			c.Forget(at, id, data)
 		}
 	}

@@ -121,7 +121,7 @@ func (c ranges) delete(at device.At, d *telemetry.RangeDeletion, previous *store
 	if err := c.CheckLimits(d); err != nil {
 		return nil, err
 	}
-	c.s.rules.DeleteRange(dev, d)
+	c.s.features.DeleteRange(dev, d)
 	if !replaysWithoutAttributeDeletion(at.Level) {
 		d.Attribute = c.deleteAttribute(at, dev, d, previous)
 	}

@@ -1,5 +1,5 @@
 // Package machine is the replicated state machine of a shard, a pure function of the shard's
-// log. It hosts the components (packages below device), which keep what a shard knows of its devices,
+// log. It hosts the components (packages below device, and those of Config.Features), which keep what a shard knows of its devices,
 // brings requests and queries to them, and keeps the blocks that the store does not have yet. Every
 // replica has one.
 //
@@ -46,7 +46,7 @@
 //
 // FORMAT.md has the bytes, DESIGN.md the reasons.
 //
-//	m := machine.New(machine.Config{Shard: 3, Detector: detector, Log: log, Dir: dir})
+//	m := machine.New(machine.Config{Shard: 3, Detector: detector, Features: components.New, Log: log, Dir: dir})
 //	events, effects := m.Apply(entries, answers)
 //	for b := range m.Blocks(from, to).All() { err = m.Readings(b, &decoded, row) }
 package machine

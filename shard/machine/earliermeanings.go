@@ -43,7 +43,7 @@ func (c meanings) Apply(_ device.At, request []byte) ([]byte, error) {
 		return nil, err
 	}
 	c.s.meanings = set
-	c.s.rules.MeaningsChanged()
+	c.s.features.MeaningsChanged()
 	return nil, nil
 }
 

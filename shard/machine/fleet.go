@@ -27,21 +27,12 @@ func (s *state) disabled(id string) bool {
 	return account == credentials.Disabled
 }
 
-// alertFacts implements alertlog.Devices.
-func (s *state) alertFacts(id string) (groups string, received int64) {
-	if dev, ok := s.devices.Find(id); ok {
-		groups, _ = s.attributes.Value(dev, telemetry.FleetGroup)
-		received = s.devices.Devices.Peek(dev).LastSeen
-	}
-	return groups, received
-}
-
 // mute ends the anomalies of a device that goes out of service.
 func (s *state) mute(at device.At, id string) {
 	if dev, ok := s.devices.Find(id); ok && s.anomalies.Muted(id) {
 		s.anomalies.Mute(at, dev)
 		s.health.Mute(at, dev)
-		s.rules.Mute(at, dev)
+		s.features.Mute(at, dev)
 	}
 }
 
@@ -141,7 +132,7 @@ func (f *fleet) Entered(at device.At, id string, stage lifecycle.Stage) (changed
 	if stage == lifecycle.Retired {
 		s.sessions.Drop(id)
 		for i := range s.components {
-			if c, ok := s.components[i].Component.(targets.Retirer); ok {
+			if c, ok := s.components[i].State.(targets.Retirer); ok {
 				c.Retire(at, id)
 			}
 		}

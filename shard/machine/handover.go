@@ -285,7 +285,7 @@ func (s *state) take(from *state, m device.Move) {
 		s.once.add(r)
 	}
 	for i := range s.components {
-		s.components[i].Take(from.components[i].Component, &m)
+		s.components[i].Take(from.components[i].State, &m)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 
 func TestEveryComponentFollowsItsDevices(t *testing.T) {
 	for _, c := range machineOn(nowhere{}).components {
-		if _, ok := c.Component.(device.Taker); !ok {
-			t.Errorf("%s is no device.Taker: a change of the number of shards would end the node", c.name)
+		if _, ok := c.State.(device.Taker); !ok {
+			t.Errorf("%s is no device.Taker: a change of the number of shards would end the node", c.Name)
 		}
 	}
 }

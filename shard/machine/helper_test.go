@@ -11,6 +11,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/readings"
@@ -48,6 +50,7 @@ func (nowhere) Holds(uint64, uint64) (uint64, bool) { return 0, false }
 func newMachine(level uint32, cfg Config) *Machine {
 	cfg.Shard = 3
 	cfg.Detector = testDetector()
+	cfg.Features = components.New
 	m := New(cfg)
 	m.raise(level)
 	return m
@@ -216,3 +219,6 @@ func (m *Machine) rowsOf(tb tester) []string {
 	}
 	return out
 }
+
+// ruleState returns the rules of the shard. The caller applies no entries meanwhile.
+func (m *Machine) ruleState() *rules.State { return m.features.(*components.State).Rules }

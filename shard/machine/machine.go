@@ -14,6 +14,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/device/session"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -39,7 +40,8 @@ type Machine struct {
 type Config struct {
 	Shard    telemetry.ShardID
 	Detector *anomaly.Detector // with the default target of false alarms
-	Log      Log               // nil is possible only if everything pending fits into memory
+	Features extension.Factory
+	Log      Log // nil is possible only if everything pending fits into memory
 	// Dir is for the files without a name that take what does not fit into memory; "": a
 	// restored snapshot stays in memory.
 	Dir string
@@ -99,7 +101,7 @@ func (m *Machine) Apply(entries []Entry, answers []any) ([]anomalies.Event, sess
 			m.sessions.DropNotices()
 		}
 	}
-	m.applyCost.Add(int64(m.jobs.TakeChanges()) * int64(executionCost))
+	m.applyCost.Add(int64(m.features.TakeCost()))
 	return m.anomalies.TakeEvents(), m.sessions.TakeEffects()
 }
 
@@ -220,7 +222,7 @@ func (m *Machine) applyTime(r *wire.Reader, version byte) error {
 	}
 	m.now = max(m.now, now)
 	for i := range m.components {
-		if c := &m.components[i]; version == tickVersion || c.kind != session.Kind { // sessions had entries of their own for it
+		if c := &m.components[i]; version == tickVersion || c.Kind != session.Kind { // sessions had entries of their own for it
 			c.Tick(m.at(), since)
 		}
 	}

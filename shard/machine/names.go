@@ -59,7 +59,7 @@ func (s *state) usedNames() []bool {
 	used := make([]bool, len(s.devices.Names()))
 	s.devices.MarkNames(used)
 	for _, c := range s.components {
-		if holder, ok := c.Component.(device.NameHolder); ok {
+		if holder, ok := c.State.(device.NameHolder); ok {
 			holder.MarkNames(used)
 		}
 	}
@@ -69,7 +69,7 @@ func (s *state) usedNames() []bool {
 func (s *state) compactNames() {
 	numbers := s.devices.CompactNames(s.usedNames())
 	for _, c := range s.components {
-		if holder, ok := c.Component.(device.NameHolder); ok {
+		if holder, ok := c.State.(device.NameHolder); ok {
 			holder.RenumberNames(numbers)
 		}
 	}

@@ -179,7 +179,7 @@ func (m *Machine) leaving(z Resize, target telemetry.ShardID) (parcel, *state, e
 	if p, ok := h.outbox[target]; ok {
 		return p, nil, nil
 	}
-	out := m.blank(Config{Shard: target, Detector: m.cfg.Detector})
+	out := m.blank(Config{Shard: target, Detector: m.cfg.Detector, Features: m.cfg.Features})
 	out.index, out.term = h.sealedAt+h.ahead, 0
 	home := func(key string) bool { return telemetry.ShardOf(key, z.To) == target }
 	sources := z.From // of the target
@@ -200,7 +200,7 @@ func (m *Machine) unpack(target telemetry.ShardID, data []byte) (*state, error) 
 		return nil, err
 	}
 	defer z.Close()
-	s := newState(&Config{Shard: target, Detector: m.cfg.Detector})
+	s := newState(&Config{Shard: target, Detector: m.cfg.Detector, Features: m.cfg.Features})
 	if err := s.restoreParts(z); err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
@@ -135,7 +136,7 @@ func TestDamagedSnapshotIsRefusedAndChangesNothing(t *testing.T) {
 	if err := machineOn(nowhere{}).restore(bytes.NewReader(huge), nowhere{}, func() {}); !errors.Is(err, io.EOF) {
 		t.Fatalf("a section that promises 4 GiB: %v, want EOF", err)
 	}
-	other := New(Config{Shard: 4, Detector: testDetector(), Log: nowhere{}})
+	other := New(Config{Shard: 4, Detector: testDetector(), Features: components.New, Log: nowhere{}})
 	if err := other.restore(bytes.NewReader(snap), nowhere{}, func() {}); err == nil || !strings.Contains(err.Error(), "shard 3") {
 		t.Fatalf("another shard's snapshot: %v", err)
 	}

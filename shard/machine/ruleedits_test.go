@@ -94,7 +94,7 @@ func TestNewRuleReachesALargeShardOverSeveralEntries(t *testing.T) {
 		}
 		firing := 0
 		for _, p := range s.shards {
-			for p.rules.Due(epoch2026+second, 0) {
+			for p.ruleState().Due(epoch2026+second, 0) {
 				p.both(TimeEntry(epoch2026+second, 0))
 			}
 			firing += p.ruleStatus()["r"].Firing

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	commandstate "github.com/sluice-iot/sluice/internal/features/commands/state"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	shadowstate "github.com/sluice-iot/sluice/internal/features/shadows/state"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -41,7 +42,7 @@ func (s *ruleSite) attribute(key, value string) {
 func (s *ruleSite) desire(state string) {
 	p := s.of(s.id)
 	for _, m := range []*Machine{p.Machine, p.twin} {
-		if err := m.shadows.SetDesired(m.at(), s.id, &shadowstate.Desired{State: []byte(state), BytesMax: 1000}); err != nil {
+		if err := m.features.(*components.State).Shadows.SetDesired(m.at(), s.id, &shadowstate.Desired{State: []byte(state), BytesMax: 1000}); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -440,7 +441,7 @@ func TestRuleLimitsApplyToTheDeviceAndSeverityGoesFirst(t *testing.T) {
 	if r.entry(TimeEntry(now, epoch2026)); r.ruleStatus()["r"].Actions != 2 {
 		t.Errorf("after one tick the critical rule has %+v, want both actions", r.ruleStatus()["r"])
 	}
-	for ticks := 0; r.rules.Due(now, epoch2026); ticks++ {
+	for ticks := 0; r.ruleState().Due(now, epoch2026); ticks++ {
 		if r.entry(TimeEntry(now, epoch2026)); ticks > 100 {
 			t.Fatal("the timer of the refused device stays due")
 		}

@@ -155,7 +155,7 @@ func setSiteRules(b *testing.B, r *rig, count, threshold int) (entries []time.Du
 		spec := rules.Spec{Version: rules.CurrentVersion, Condition: fmt.Sprint("v > ", threshold), Devices: fmt.Sprintf(`attributes.site = "s%d"`, i)}
 		texts[fmt.Sprint("r", i)] = compileRule(b, "r", spec).Text
 	}
-	for entry := device.Stamp(rules.Request(texts), r.now); entries == nil || r.rules.Due(r.now, 0); entry = TimeEntry(r.now, 0) {
+	for entry := device.Stamp(rules.Request(texts), r.now); entries == nil || r.ruleState().Due(r.now, 0); entry = TimeEntry(r.now, 0) {
 		began := threadTime(b)
 		r.entry(entry)
 		entries = append(entries, threadTime(b)-began)

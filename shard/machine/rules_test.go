@@ -91,7 +91,7 @@ func (s *ruleSite) say(minute int64, pairs ...any) { s.deliver(s.at(minute, pair
 // tick is the leader's clock, one second after a minute. The leader has listened since another minute.
 func (s *ruleSite) tick(minute, since int64) {
 	now, p := epoch2026+minute*ruleMinute+second, s.of(s.id)
-	for p.rules.Due(now, epoch2026+since*ruleMinute) {
+	for p.ruleState().Due(now, epoch2026+since*ruleMinute) {
 		p.both(TimeEntry(now, epoch2026+since*ruleMinute))
 		s.failOver()
 	}
@@ -483,7 +483,7 @@ func TestRuleCacheChangesNothing(t *testing.T) {
 				ms = append(ms, m)
 			}
 			for dev := range p.twin.devices.Devices.Len() {
-				p.twin.rules.Reset(dev)
+				p.twin.ruleState().Reset(dev)
 			}
 			p.send(ms...)
 		}
@@ -504,7 +504,7 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 	var points []store.Point
 	for range 200 {
 		now += (1 + rnd.Int64N(3)) * 47 * second
-		for r.rules.Due(now-1, epoch2026) {
+		for r.ruleState().Due(now-1, epoch2026) {
 			r.entry(TimeEntry(now-1, epoch2026))
 		}
 		m := randomRuleMessage(rnd, "d", now)
@@ -518,7 +518,7 @@ func TestRuleReplayFindsWhatTheShardRaised(t *testing.T) {
 		r.block(m)
 	}
 	now += hour
-	for r.rules.Due(now, epoch2026) {
+	for r.ruleState().Due(now, epoch2026) {
 		r.entry(TimeEntry(now, epoch2026))
 	}
 	raised := map[string][]string{}

@@ -93,7 +93,7 @@ func (r *rig) commandNames(id string) (names []string) {
 }
 
 func (r *rig) runRuleTimers(now int64) {
-	for r.rules.Due(now, epoch2026) {
+	for r.ruleState().Due(now, epoch2026) {
 		r.entry(TimeEntry(now, epoch2026))
 	}
 }

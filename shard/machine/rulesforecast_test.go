@@ -112,7 +112,7 @@ func TestForecastRulesAgreeBetweenReplicas(t *testing.T) {
 				m.Attributes = []telemetry.Attribute{{Key: "site", Value: fmt.Sprint(min(1, rnd.IntN(4)))}}
 			}
 			for dev := range p.twin.devices.Devices.Len() {
-				p.twin.rules.Reset(dev)
+				p.twin.ruleState().Reset(dev)
 			}
 			p.send(m)
 		}

@@ -29,9 +29,9 @@ func TestRuleWithholdsTheActionsThatAnUpgradeWouldChange(t *testing.T) {
 			s.tick(120, 0)
 			s.expectSent("", "opened closed")
 			s.expectWithheld(2)
-			before := len(s.of(s.id).WithheldActions())
+			before := len(s.of(s.id).ruleState().WithheldActions())
 			s.set(spec)
-			if after := len(s.of(s.id).WithheldActions()); before != 1 || after != 0 {
+			if after := len(s.of(s.id).ruleState().WithheldActions()); before != 1 || after != 0 {
 				s.t.Errorf("%d alarms before the rule is saved and %d afterwards, want 1 and 0", before, after)
 			}
 			s.tick(180, 0)
@@ -52,7 +52,7 @@ func TestRuleWithholdsTheActionsThatAnUpgradeWouldChange(t *testing.T) {
 			s.deliver(s.sent(600, 1, "t", 9))
 			s.tick(1, 0)
 			s.expectSent("", "")
-			if got := s.of(s.id).WithheldActions()["r"].Error; !strings.Contains(got, "from the future") {
+			if got := s.of(s.id).ruleState().WithheldActions()["r"].Error; !strings.Contains(got, "from the future") {
 				s.t.Errorf("the error is %q, want one about readings from the future", got)
 			}
 		},

@@ -3,7 +3,6 @@ package machine
 import (
 	"slices"
 
-	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
 	"github.com/sluice-iot/sluice/store/scan"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -93,12 +92,4 @@ func (m *Machine) EachAttribute(ids []string, visit func(device int, name, value
 			visit(i, name, value, text != nil && text.HasChanged())
 		})
 	}
-}
-
-// RuleDevices returns the devices that a rule selects and that have one of its sensors.
-func (m *Machine) RuleDevices(r *rules.Rule) rules.Targets {
-	m.mu.Lock()
-	state := m.rules
-	m.mu.Unlock()
-	return state.Targets(&m.mu, r)
 }

@@ -14,7 +14,7 @@ const (
 
 // removableBytes estimates the state that an operator can remove. It takes constant time.
 func (s *state) removableBytes() int {
-	return s.jobs.Bytes() + s.devices.Count()*(device.DeviceBytes+device.SeriesBytes) + s.sessions.StandingBytes() + s.sessions.QueuedBytes()/queueDiscount
+	return s.features.RemovableBytes() + s.devices.Count()*(device.DeviceBytes+device.SeriesBytes) + s.sessions.StandingBytes() + s.sessions.QueuedBytes()/queueDiscount
 }
 
 // Shrunk reports whether the state is much smaller than it has been since the last Checkpoint.

@@ -122,7 +122,7 @@ func (s *state) isSilent(dev uint32, q *SilentQuery) bool {
 	}
 	account, hasAccount := s.credentials.StateOf(d.ID)
 	_, _, hasSession := s.sessions.Connection(d.ID)
-	return (!hasAccount || account == credentials.Deleted) && !hasSession && !s.shadows.Has(d.ID) && s.lifecycle.Of(d.ID) == nil
+	return (!hasAccount || account == credentials.Deleted) && !hasSession && !s.features.HasDevice(d.ID) && s.lifecycle.Of(d.ID) == nil
 }
 
 // silentSensors compares the series with each other as well, so that a device with a wrong clock keeps those that it sends.

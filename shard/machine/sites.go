@@ -77,7 +77,7 @@ func (s *state) querySite(lock sync.Locker, request []byte) ([]byte, error) {
 			}
 		}
 		for _, key := range q.Shadow {
-			if value, ok := s.shadowValue(id, key); ok {
+			if value, ok := s.features.ShadowValue(id, key); ok {
 				d.Shadow[key] = value
 			}
 		}

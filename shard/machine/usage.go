@@ -25,14 +25,14 @@ func (m *Machine) AddUsage(u *memory.Usage) {
 	u.AddHolding(&footprint.Holding{Kind: "unflushed readings", Bytes: int64(unflushed), Ending: "with the next flush"})
 	for _, c := range s.components {
 		var holdings []footprint.Holding
-		if c.kind == Devices {
+		if c.Kind == Devices {
 			holdings = devices{s}.survey(&m.mu, u)
 		} else {
 			holdings = c.Holdings(&m.mu)
 		}
 		for i := range holdings {
 			h := &holdings[i]
-			h.Kind = cmp.Or(h.Kind, c.name)
+			h.Kind = cmp.Or(h.Kind, c.Name)
 			h.Ending = cmp.Or(h.Ending, c.Ending())
 			u.AddHolding(h)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/format"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -32,8 +33,8 @@ func (s *state) newView(lock sync.Locker, native bool) *view {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(s.level)), s.index), s.term)
 	b = s.once.append(wire.AppendInt(b, s.now))
 	v := &view{index: s.index}
-	written := slices.DeleteFunc(slices.Clone(s.components), func(c component) bool {
-		sparse, ok := c.Component.(device.Sparse)
+	written := slices.DeleteFunc(slices.Clone(s.components), func(c extension.Component) bool {
+		sparse, ok := c.State.(device.Sparse)
 		return ok && sparse.Empty()
 	})
 	b = wire.AppendUint(b, uint64(len(written)))
@@ -44,8 +45,8 @@ func (s *state) newView(lock sync.Locker, native bool) *view {
 				part, version = nativePart, nativeVersion
 			}
 		}
-		b = wire.AppendUint(wire.AppendString(b, c.name), version)
-		v.parts, v.names = append(v.parts, part), append(v.names, c.name)
+		b = wire.AppendUint(wire.AppendString(b, c.Name), version)
+		v.parts, v.names = append(v.parts, part), append(v.names, c.Name)
 	}
 	v.head = b
 	return v
@@ -121,7 +122,7 @@ func (s *state) restoreParts(from io.Reader) error {
 	}
 	for _, p := range parts {
 		c := s.named(p.name)
-		if c == nil || p.version > c.version {
+		if c == nil || p.version > c.Version {
 			return format.Unknown("version %d of %s in the snapshot", p.version, p.name)
 		}
 		if err := c.Restore(p.version, r); err != nil {
@@ -138,9 +139,9 @@ func (s *state) restoreParts(from io.Reader) error {
 	return nil
 }
 
-func (s *state) named(name string) *component {
+func (s *state) named(name string) *extension.Component {
 	for i := range s.components {
-		if s.components[i].name == name {
+		if s.components[i].Name == name {
 			return &s.components[i]
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/internal/machinetest"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -14,7 +15,7 @@ import (
 )
 
 func TestReadCountsEveryRowOnceWhileItMovesToTheStore(t *testing.T) {
-	m := machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams())})
+	m := machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 	for i := range 10 {
 		h := block.Header{Origin: "n0.00000001", Epoch: 1, Seq: uint64(i + 1), Shard: 3}
 		data := blocktest.Encode(t, h, blocktest.Message("d1", blocktest.Epoch+int64(i), float64(i)))
@@ -42,7 +43,7 @@ func TestReadCountsEveryRowOnceWhileItMovesToTheStore(t *testing.T) {
 }
 
 func TestADeviceThatFewBlocksNameIsFoundInAllOfThem(t *testing.T) {
-	m := machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams())})
+	m := machinetest.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 	var want []float64
 	for i, c := range "oododdooodo" {
 		if c == 'd' {

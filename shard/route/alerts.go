@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sluice-iot/sluice/internal/features/alerts/history"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
@@ -12,13 +11,13 @@ import (
 )
 
 // WithLayout implements history.Cluster.
-func (r *Router) WithLayout(ctx context.Context, read func(history.Layout) error) error {
+func (r *Router) WithLayout(ctx context.Context, read func(shards, groups uint32) error) error {
 	_, err := look(ctx, &r.fence, func() (none struct{}, err error) {
-		layout := history.Layout{Shards: r.dir.Shards(), Groups: r.dir.Groups()}
-		if layout.Shards == 0 {
+		shards := r.dir.Shards()
+		if shards == 0 {
 			return none, fmt.Errorf("the cluster is not initialised: %w", store.ErrUnavailable)
 		}
-		return none, read(layout)
+		return none, read(shards, r.dir.Groups())
 	})
 	return err
 }

@@ -25,25 +25,20 @@ const routeRetry = 50 * time.Millisecond
 // Propose sends a request to a component, or an encoded block, to the leader of a shard. done is called
 // exactly once: with the response, or with an error. After a NotLeaderError or rpc.ErrBusy nothing has
 // been taken. After any other error the outcome is unknown until the same is sent again.
-func (r *Router) Propose(id telemetry.ShardID, request []byte, done func(response []byte, err error)) {
+func (r *Router) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
 	leader := r.Leader(id)
 	switch leader {
 	case "":
-		go done(nil, &rpc.NotLeaderError{Shard: id})
+		go done(rpc.Answer{}, &rpc.NotLeaderError{Shard: id})
 	case r.self:
-		r.host.Propose(id, request, func(response []byte, err error) {
-			if err != nil { // as it would come from another node
-				response, err = rpc.ReadResponse(id, rpc.AppendResponse(nil, nil, err))
-			}
-			done(response, err)
-		})
+		r.host.Propose(id, p, func(answer rpc.Answer, err error) { done(answer, rpc.Classify(id, err)) })
 	default:
-		r.caller.Propose(leader, rpc.GroupOf(id), request, r.underway.follow(id, leader, func(response []byte, err error) {
+		r.caller.Propose(leader, rpc.GroupOf(id), p.Encode(), r.underway.follow(id, leader, func(response []byte, err error) {
 			if err == nil {
 				response, err = rpc.ReadResponse(id, response)
 			}
 			r.learn(id, err)
-			done(response, err)
+			done(rpc.EncodedAnswer(response), err)
 		}))
 	}
 }
@@ -76,13 +71,13 @@ func (r *Router) call(ctx context.Context, id telemetry.ShardID, request []byte)
 
 func (r *Router) proposeOnce(ctx context.Context, id telemetry.ShardID, request []byte, responses chan []byte) ([]byte, error) {
 	failed := make(chan error, 1)
-	r.Propose(id, request, func(response []byte, err error) {
+	r.Propose(id, rpc.Proposal{Data: request}, func(answer rpc.Answer, err error) {
 		if err != nil {
 			failed <- err
 			return
 		}
 		select {
-		case responses <- response:
+		case responses <- answer.Bytes():
 		default: // there is one already
 		}
 	})

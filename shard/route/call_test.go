@@ -21,7 +21,11 @@ type leader struct {
 }
 
 func (l *leader) Leader(telemetry.ShardID) (string, bool) { return "n0.00000001", true }
-func (l *leader) Propose(_ telemetry.ShardID, _ []byte, done func([]byte, error)) {
+func (l *leader) Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error)) {
+	l.propose(id, p.Encode(), func(response []byte, err error) { done(rpc.EncodedAnswer(response), err) })
+}
+
+func (l *leader) propose(_ telemetry.ShardID, _ []byte, done func([]byte, error)) {
 	l.proposals++
 	n := l.proposals
 	go l.respond(n, done)

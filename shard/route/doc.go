@@ -23,6 +23,6 @@
 // OutcomeUnknownError it may have been applied.
 //
 //	router := route.New(self, host, caller, directory)
-//	router.Propose(id, block, func(res readings.Result, err error) { ... })
+//	router.Propose(id, rpc.Proposal{Data: block}, func(answer rpc.Answer, err error) { ... })
 //	points, err := router.Readings(ctx, query) // flushed and unflushed rows as one
 package route

@@ -22,7 +22,7 @@ type Host interface {
 	// Votes reports whether there is one that votes.
 	Votes(id telemetry.ShardID) bool
 	// Propose hands a request to the replica here. It never blocks, and done is called once.
-	Propose(id telemetry.ShardID, request []byte, done func(response []byte, err error))
+	Propose(id telemetry.ShardID, p rpc.Proposal, done func(rpc.Answer, error))
 	// Respond responds to a request as other nodes send it.
 	Respond(ctx context.Context, group uint32, request []byte) []byte
 }

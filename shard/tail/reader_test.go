@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -49,7 +50,7 @@ func newLeader(tb testing.TB) *leader {
 		tb.Fatal(err)
 	}
 	l, local := &leader{TB: tb, files: files}, repair.New(logger, files, func(err error) { tb.Error(err) })
-	m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})
+	m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 	l.Reader = New(0, m, local, nil, l, NewCache())
 	l.flusher = flush.New(logger, prometheus.NewRegistry(), flush.Config{Interval: time.Hour, AtOnce: 1}, local, nil).Flusher(0, m, l)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -2,15 +2,19 @@ package bucket
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"net"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/sluice-iot/sluice/internal/lib/tcp"
 )
 
 const (
@@ -25,20 +29,17 @@ const (
 	renewAgain = time.Minute
 )
 
-// finder is a credentials.Provider that looks where AWS's own tools look, for an
-// Config without keys. The first place that somebody has set up counts, also when
-// it has no answer: another one would have the rights of somebody else.
+// finder is a credentials.Provider for a Config without keys. It asks the default chain of the AWS SDK.
 type finder struct {
 	region string
-	client *http.Client // of the services that hand out credentials, never of the bucket
 
 	last  credentials.Value
 	until time.Time
 }
 
 // DefaultCredentials returns the AWS credentials of this process, as used for a bucket without keys. They renew themselves.
-func DefaultCredentials(client *http.Client) *credentials.Credentials {
-	return credentials.New(&finder{region: os.Getenv("AWS_REGION"), client: client})
+func DefaultCredentials() *credentials.Credentials {
+	return credentials.New(&finder{region: os.Getenv("AWS_REGION")})
 }
 
 // IsExpired implements credentials.Provider.
@@ -49,11 +50,11 @@ func (f *finder) Retrieve() (credentials.Value, error) { return f.RetrieveWithCr
 
 // RetrieveWithCredContext implements credentials.Provider.
 func (f *finder) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	own := &credentials.CredContext{Client: f.client}
-	if cc != nil {
-		own.Context = cc.Context
+	ctx := context.Background()
+	if cc != nil && cc.Context != nil {
+		ctx = cc.Context
 	}
-	v, err := f.find(own)
+	v, err := f.find(ctx)
 	now := time.Now()
 	if err != nil && f.last.Expiration.After(now) {
 		v, err = f.last, nil // still good: whoever hands them out is away for a moment
@@ -61,7 +62,7 @@ func (f *finder) RetrieveWithCredContext(cc *credentials.CredContext) (credentia
 		return v, err
 	}
 	if err != nil {
-		return credentials.Value{}, fmt.Errorf("find AWS credentials: %w", err)
+		return credentials.Value{}, fmt.Errorf("find AWS credentials: %w; set its access_key and secret_key, or give this process an IAM role or the AWS_* variables", err)
 	}
 	f.last, f.until = v, now.Add(renewAgain)
 	if !v.Expiration.IsZero() {
@@ -70,84 +71,47 @@ func (f *finder) RetrieveWithCredContext(cc *credentials.CredContext) (credentia
 	return v, nil
 }
 
-func (f *finder) find(cc *credentials.CredContext) (credentials.Value, error) {
-	profile := os.Getenv("AWS_PROFILE")
-	name := cmp.Or(profile, "default")
-	all, loadErr := loadProfiles()
-	if profile != "" && all[name]["credential_source"] == "Environment" { // the variables are the source of its role
-		return f.assume(cc, all, []string{name})
+// find loads the chain anew, so that a key that has been replaced in a file is used.
+func (f *finder) find(ctx context.Context) (credentials.Value, error) {
+	// The SDK would skip half a key, and go on to the role of the machine.
+	if (os.Getenv("AWS_ACCESS_KEY_ID") == "") != (os.Getenv("AWS_SECRET_ACCESS_KEY") == "") {
+		return credentials.Value{}, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
 	}
-	if v, err := fromEnvironment(cc); err != nil || v.AccessKeyID != "" {
-		return v, err
-	}
-	if file := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
-		role := f.iam()
-		role.Endpoint = os.Getenv("AWS_ENDPOINT_URL_STS")
-		return from("the role for the web identity in "+file, role, cc)
-	}
-	if loadErr != nil { // it may name a role, so the machine's must not take its place
-		return credentials.Value{}, loadErr
-	}
-	if all[name]["role_arn"] != "" {
-		return f.assume(cc, all, []string{name})
-	}
-	v, err := (&credentials.FileAWSCredentials{}).RetrieveWithCredContext(cc)
-	switch {
-	case err == nil && v.AccessKeyID != "":
-		return v, nil
-	case profile != "":
-		return v, fmt.Errorf("profile %s: %w", profile, cmp.Or(err, errors.New("it has no keys")))
-	case err != nil && !errors.Is(err, fs.ErrNotExist) && os.Getenv("AWS_SHARED_CREDENTIALS_FILE") != "":
-		return v, fmt.Errorf("shared credentials file: %w", err)
-	}
-	if containerURI() != "" {
-		return f.fromContainer(cc)
-	}
-	place := "no keys are configured; instance role"
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		place = fmt.Sprintf("no keys are configured (shared credentials file: %v); instance role", err)
-	}
-	return f.fromMachine(cc, place)
-}
-
-// fromEnvironment returns no keys and no error if the variables are not set.
-func fromEnvironment(cc *credentials.CredContext) (credentials.Value, error) {
-	v, err := (&credentials.EnvAWS{}).RetrieveWithCredContext(cc)
-	if err != nil || (v.AccessKeyID == "") != (v.SecretAccessKey == "") {
-		return v, cmp.Or(err, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set"))
-	}
-	return v, nil
-}
-
-func (f *finder) iam() *credentials.IAM {
-	return &credentials.IAM{Region: cmp.Or(f.region, os.Getenv("AWS_DEFAULT_REGION"))}
-}
-
-func containerURI() string {
-	return cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
-}
-
-func (f *finder) fromContainer(cc *credentials.CredContext) (credentials.Value, error) {
-	if containerURI() == "" { // the library would ask for the machine's role
-		return credentials.Value{}, errors.New("neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor AWS_CONTAINER_CREDENTIALS_FULL_URI is set")
-	}
-	return from("the container's credentials at "+containerURI(), f.iam(), cc)
-}
-
-func (f *finder) fromMachine(cc *credentials.CredContext, place string) (credentials.Value, error) {
-	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		return credentials.Value{}, errors.New("none found: set its access_key and secret_key, or give this process an IAM role or the AWS_* variables")
-	}
-	role := f.iam()
-	role.Endpoint = strings.TrimSuffix(os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")
-	return from(place, role, cc)
-}
-
-// from names the place whose answer an error is.
-func from(place string, p credentials.Provider, cc *credentials.CredContext) (credentials.Value, error) {
-	v, err := p.RetrieveWithCredContext(cc)
+	ctx, cancel := context.WithTimeout(ctx, fetchMax)
+	defer cancel()
+	cfg, err := config.LoadDefaultConfig(ctx,
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+			t.DialContext = tcp.DialContext(&net.Dialer{})
+			t.DisableKeepAlives = true
+		})),
+		config.WithDefaultRegion(cmp.Or(f.region, "us-east-1")),
+		config.WithSharedConfigProfile(profileWithEnvironmentSource(ctx)),
+		config.WithRetryMaxAttempts(1), // the caller retries
+	)
 	if err != nil {
-		return v, fmt.Errorf("%s: %w", place, err)
+		return credentials.Value{}, err
 	}
-	return v, nil
+	found, err := cfg.Credentials.Retrieve(ctx)
+	v := credentials.Value{
+		AccessKeyID: found.AccessKeyID, SecretAccessKey: found.SecretAccessKey, SessionToken: found.SessionToken, SignerType: credentials.SignatureV4,
+	}
+	if found.CanExpire {
+		v.Expiration = found.Expires
+	}
+	return v, err
+}
+
+// profileWithEnvironmentSource returns AWS_PROFILE if its role is assumed with the keys in the environment. Unless it is given
+// that profile explicitly, the SDK uses those keys themselves.
+func profileWithEnvironmentSource(ctx context.Context) string {
+	name := os.Getenv("AWS_PROFILE")
+	profile, err := config.LoadSharedConfigProfile(ctx, name, func(o *config.LoadSharedConfigOptions) {
+		if file := os.Getenv("AWS_CONFIG_FILE"); file != "" {
+			o.ConfigFiles = []string{file}
+		}
+	})
+	if err != nil || profile.CredentialSource != "Environment" {
+		return ""
+	}
+	return name
 }

@@ -34,6 +34,7 @@ func newRole(t *testing.T, answer func(r *http.Request, n int32, until string) (
 		if strings.Contains(body, "SECRET") {
 			s.asked.Add(1)
 		}
+		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "21600")
 		w.WriteHeader(status)
 		fmt.Fprint(w, body)
 	}))
@@ -146,8 +147,8 @@ func TestMissingCredentialsAreExplained(t *testing.T) {
 	}{
 		{"nothing", nil, "set its access_key"},
 		{"half a key", map[string]string{"AWS_ACCESS_KEY_ID": "ENV"}, "only one of AWS_ACCESS_KEY_ID"},
-		{"no such profile", map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_PROFILE": "prod"}, "profile prod"},
-		{"refused role", map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_WEB_IDENTITY_TOKEN_FILE": file, "AWS_ENDPOINT_URL_STS": sts.URL}, "Not authorized to perform sts"},
+		{"no such profile", map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_PROFILE": "prod"}, "profile, prod"},
+		{"refused role", map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_WEB_IDENTITY_TOKEN_FILE": file, "AWS_ROLE_ARN": "r", "AWS_ENDPOINT_URL_STS": sts.URL}, "Not authorized to perform sts"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for name, value := range c.env {
@@ -165,7 +166,7 @@ func TestMissingCredentialsAreExplained(t *testing.T) {
 func TestCredentialsAreRenewedBeforeTheyEnd(t *testing.T) {
 	service := newRole(t, func(_ *http.Request, n int32, until string) (int, string) { return http.StatusOK, roleJSON(n, until) })
 	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", service.URL)
-	f := &finder{client: service.Client()}
+	f := &finder{}
 	get := func(want string) {
 		t.Helper()
 		if v, err := f.Retrieve(); err != nil || v.AccessKeyID != want {

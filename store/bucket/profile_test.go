@@ -19,7 +19,7 @@ func TestProfilesAssumeTheirRoles(t *testing.T) {
 		}
 		return http.StatusOK, fmt.Sprintf(`<%[1]sResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><%[1]sResult><Credentials><AccessKeyId>%s-by-%s</AccessKeyId>`+
 			`<SecretAccessKey>SECRET</SecretAccessKey><SessionToken>T</SessionToken><Expiration>%s</Expiration></Credentials></%[1]sResult></%[1]sResponse>`,
-			action, role, signer+r.FormValue("WebIdentityToken"), until)
+			action, role, signer+strings.TrimSpace(r.FormValue("WebIdentityToken")), until)
 	})
 	machine := newRole(t, func(r *http.Request, _ int32, until string) (int, string) {
 		if r.Method == http.MethodPut || strings.HasSuffix(r.URL.Path, "/security-credentials/") {
@@ -50,10 +50,10 @@ func TestProfilesAssumeTheirRoles(t *testing.T) {
 		"variables": {key: "other-by-ENV T"},
 		"web":       {key: "pod-by-jwt T"},
 		"denied":    {err: "not allowed"},
-		"loop":      {err: "forms a loop"},
+		"loop":      {err: "profile loop"},
 		"container": {err: "AWS_CONTAINER_CREDENTIALS_FULL_URI"},
-		"alone":     {err: "exactly one of"},
-		"mfa":       {err: "mfa_serial"},
+		"alone":     {key: "r-by-KEY0 T"},
+		"mfa":       {err: "MFA"},
 	} {
 		t.Run(profile, func(t *testing.T) {
 			for name, value := range map[string]string{

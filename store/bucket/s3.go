@@ -89,9 +89,7 @@ func New(cfg Config) (*S3, error) {
 	s := &S3{idle: transport.CloseIdleConnections, bucket: cfg.Bucket, mediaType: cfg.MediaType}
 	keys := credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, "")
 	if cfg.AccessKey == "" {
-		others := transport.Clone()
-		s.idle = func() { transport.CloseIdleConnections(); others.CloseIdleConnections() }
-		keys = credentials.New(&finder{region: cfg.Region, client: &http.Client{Transport: others, Timeout: fetchMax}})
+		keys = credentials.New(&finder{region: cfg.Region})
 	}
 	var way http.RoundTripper = transport
 	if add, err := parseHeaders(cfg.Headers); err != nil {

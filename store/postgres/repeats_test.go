@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/flush"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -59,7 +60,7 @@ func (l *leader) Call(_ context.Context, data []byte) (any, error) {
 
 // start begins with a snapshot, or with nothing.
 func (l *leader) start(snapshot *bytes.Buffer) {
-	l.machine = machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Log: l})
+	l.machine = machine.New(machine.Config{Shard: 3, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: l})
 	if snapshot != nil {
 		if _, err := l.machine.Restore(snapshot, func(uint64) {}); err != nil {
 			l.t.Fatal(err)

@@ -2,9 +2,8 @@ package postgres
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/sluice-iot/sluice/telemetry"
@@ -61,17 +60,10 @@ func attributesJSON(list []telemetry.Attribute) string {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = appendJSONString(append(appendJSONString(b, a.Key), ':'), a.Value)
+		b, _ = jsontext.AppendQuote(b, a.Key) // it replaces invalid UTF-8
+		b, _ = jsontext.AppendQuote(append(b, ':'), a.Value)
 	}
 	return string(append(b, '}'))
-}
-
-func appendJSONString(b []byte, s string) []byte {
-	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
-		return append(append(append(b, '"'), s...), '"')
-	}
-	quoted, _ := json.Marshal(s) // cannot fail for a string
-	return append(b, quoted...)
 }
 
 func (w *writer) upsertAnomalies(ctx context.Context, lo, hi int) error {

@@ -6,5 +6,5 @@ export default [
 	js.configs.recommended,
 	{rules: {'eqeqeq': 'error', 'no-var': 'error'}},
 	{files: ['**/*.mjs'], languageOptions: {globals: globals.node}},
-	{files: ['internal/server/console/**', 'e2e/testdata/console/**'], languageOptions: {globals: globals.browser}},
+	{files: ['internal/console/**', 'e2e/testdata/console/**'], languageOptions: {globals: globals.browser}},
 ];

@@ -13,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/mux"
 	"github.com/sluice-iot/sluice/shard"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/store/archive"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -51,6 +52,7 @@ type Node struct {
 	Data     string // its directory
 	Meta     *wal.Group
 	Shard    func(telemetry.ShardID) shard.Log
+	Features extension.Factory
 
 	Files    Files    // nil with a database
 	Database Database // nil with the embedded store

@@ -112,7 +112,7 @@ func (s *stopped) read() error {
 	}
 	for id := range telemetry.ShardID(len(st.Table)) {
 		s.progress("reading shards", int(id), len(st.Table))
-		sh, err := shard.ReadStopped(s.Logger, filepath.Join(s.Data, "shards"), s.Identity.Peer(), id, s.Shard(id))
+		sh, err := shard.ReadStopped(s.Logger, filepath.Join(s.Data, "shards"), s.Identity.Peer(), id, s.Shard(id), s.Features)
 		if err != nil {
 			return err
 		}

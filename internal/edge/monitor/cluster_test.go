@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/internal/features/alerts/rules"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/internal/testing/blocktest"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -37,7 +38,7 @@ func describe(a telemetry.Anomaly) string {
 }
 
 func newShard(t *testing.T, a edgeproto.Analytics) *shard {
-	s := &shard{t: t, Machine: machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})}
+	s := &shard{t: t, Machine: machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})}
 	s.apply(machine.FeatureEntry(machine.FeatureLevel))
 	s.apply(device.Stamp(rules.Request(a.Rules), start))
 	s.apply(device.Stamp(rules.Request(a.ExtendedRules), start))

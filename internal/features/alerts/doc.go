@@ -1,4 +1,5 @@
-// Package alerts converts stored alerts to their documents. Its subpackages take an alert from a condition to a
+// Package alerts manages rules and the settings of the detectors, and serves alerts over HTTP. Its subpackages
+// take an alert from a condition to a
 // notification:
 //
 //   - rules evaluates conditions in shards and edge agents. Rules, detectors and models open alerts in the list of
@@ -6,5 +7,5 @@
 //   - alertlog records in each shard which alerts each receiver has accepted.
 //   - notify groups the alerts of all shards and sends them.
 //   - history lists alerts from the shards and the store.
-//   - alertapi defines the documents.
+//   - convert turns stored alerts into the documents of package api/v1/alertapi.
 package alerts

@@ -18,6 +18,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/features/backup/host"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/store"
@@ -126,7 +127,7 @@ func newCluster(t *testing.T, id string) *cluster {
 func testDetector() *anomaly.Detector { return anomaly.New(anomaly.DefaultParams()) }
 
 func newMachine(id telemetry.ShardID) *machine.Machine {
-	return machine.New(machine.Config{Shard: id, Detector: testDetector()})
+	return machine.New(machine.Config{Shard: id, Detector: testDetector(), Features: components.New})
 }
 
 func (r *replica) apply(data []byte) {

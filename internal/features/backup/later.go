@@ -11,7 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/features/audit"
 	"github.com/sluice-iot/sluice/internal/features/audit/state/chain"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -30,7 +30,7 @@ var withdrawals = []string{
 // A later backup has both in its audit log.
 func (x *restore) undone(ctx context.Context) ([]string, []repetition) {
 	r, m := x.repo, x.m
-	notes := []string{fmt.Sprintf("changes after %s are undone, so repeat them: %s", m.Time.UTC().Format(time.RFC3339), hold.Undone)}
+	notes := []string{fmt.Sprintf("changes after %s are undone, so repeat them: %s", m.Time.UTC().Format(time.RFC3339), holdstate.Undone)}
 	ids, err := r.List(ctx)
 	if err == nil && (len(ids) == 0 || ids[len(ids)-1] == m.ID) {
 		return notes, nil

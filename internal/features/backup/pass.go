@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/features/backup/host"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -230,7 +231,7 @@ func (p *pass) shard(ctx context.Context, id telemetry.ShardID, s *Shard, renew,
 // beginEmpty gives a shard that a split has added the state before its first entry as a base. Its first snapshot alone would need
 // a database from after the split.
 func (p *pass) beginEmpty(ctx context.Context, id telemetry.ShardID, s *Shard) error {
-	empty := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams())})
+	empty := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})
 	defer empty.Close()
 	view := empty.Snapshot()
 	defer view.Release()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api/v1/transfer"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -73,7 +74,7 @@ func (r *Repository) replay(ctx context.Context, m *Manifest, logs *spool, id te
 	if p.rejected = map[uint64]bool{}; p.unflushed {
 		p.outcome = *flushed
 	}
-	p.Machine = machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Log: p, Dir: os.TempDir(), History: m.Cluster.Database})
+	p.Machine = machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: p, Dir: os.TempDir(), History: m.Cluster.Database})
 	p.Bound(machine.Share(shardsAtOnce))
 	from := r.readBlob(ctx, base.Snapshot)
 	_, err := p.Restore(from, func(uint64) {})

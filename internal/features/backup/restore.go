@@ -21,11 +21,12 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/internal/auth/authority"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Target are the nodes that a backup is restored into. It is implemented by *client.Client; api.Backups has the contracts.
+// Target are the nodes that a backup is restored into. It is implemented by *client.Client; package host has the contracts.
 type Target interface {
 	BeginRestore(context.Context, *transfer.Restore) (transfer.Plan, error)
 	RestoreFiles(ctx context.Context, to transfer.Target, stream io.Reader) error
@@ -217,7 +218,7 @@ func (x *restore) skipRowless(ctx context.Context) error {
 		if whole || len(x.m.Cluster.Earlier) == 0 || x.stored[id] != (telemetry.Watermarks{}) {
 			continue
 		}
-		state := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Log: &replay{}, Dir: os.TempDir()})
+		state := machine.New(machine.Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Log: &replay{}, Dir: os.TempDir()})
 		from := x.repo.readBlob(ctx, base.Snapshot)
 		_, err := state.Restore(from, func(uint64) {})
 		rowless := state.Counts().Flushed == 0 && state.SwitchedAt() > 0
@@ -358,11 +359,12 @@ func (x *restore) state(ctx context.Context, id telemetry.ShardID) (state *repla
 		state.Close()
 		return nil, seed, err
 	}
+	features, _ := components.Of(state) // no other goroutine has this machine
 	if !x.KeepCommands {
-		x.ended.Add(int64(state.EndCommands(time.Now().UnixMicro())))
+		x.ended.Add(int64(features.Commands.EndRestored(time.Now().UnixMicro())))
 	}
 	if x.hold != 0 {
-		state.BeginHold(x.hold)
+		features.Hold.Begin(x.hold, x.hold)
 	}
 	if x.rowless[id] {
 		state.MarkUnflushed()

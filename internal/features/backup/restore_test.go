@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/sluice-iot/sluice/api/v1/transfer"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/credentials"
@@ -132,7 +133,7 @@ func (n *nodes) BeginRestore(_ context.Context, q *transfer.Restore) (transfer.P
 }
 
 func (n *nodes) RestoreSnapshot(_ context.Context, to transfer.Target, stream io.Reader) error {
-	in, m := transfer.NewReader(stream), machine.New(machine.Config{Shard: to.Shard, Detector: testDetector(), Log: &replay{}})
+	in, m := transfer.NewReader(stream), machine.New(machine.Config{Shard: to.Shard, Detector: testDetector(), Features: components.New, Log: &replay{}})
 	if err := in.First(new(transfer.Seed)); err != nil {
 		return err
 	}

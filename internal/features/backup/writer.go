@@ -20,7 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// Source is a cluster that is backed up. It is implemented by *client.Client; api.Backups has the contracts.
+// Source is a cluster that is backed up. It is implemented by *client.Client; package host has the contracts.
 type Source interface {
 	BackupDescription(ctx context.Context, known uint64) (transfer.Description, error)
 	BackupLog(context.Context, transfer.LogRequest) (transfer.Log, error)

@@ -93,7 +93,7 @@ func (d *definition) iamMechanism() sasl.Mechanism {
 	if d.User != "" {
 		return aws.Auth{AccessKey: d.User, SecretKey: d.Password, SessionToken: d.Token}.AsManagedStreamingIAMMechanism()
 	}
-	keys := bucket.DefaultCredentials(credentialsClient(""))
+	keys := bucket.DefaultCredentials()
 	return aws.ManagedStreamingIAM(func(ctx context.Context) (aws.Auth, error) {
 		v, err := keys.GetWithContext(&credentials.CredContext{Context: ctx})
 		return aws.Auth{AccessKey: v.AccessKeyID, SecretKey: v.SecretAccessKey, SessionToken: v.SessionToken}, err

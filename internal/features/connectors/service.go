@@ -28,7 +28,7 @@ func (m *Manager) Serve(nodes *noderpc.Nodes) {
 	reportMethod.Handle(nodes, func(context.Context, struct{}) ([]Report, error) { return m.Reports(), nil })
 }
 
-// Service implements api.Connectors for the whole cluster.
+// Service manages the connectors of the whole cluster.
 type Service struct {
 	// Isolated reports whether the cluster is an isolated copy, which runs no connectors. It may be nil.
 	Isolated func() bool
@@ -41,7 +41,7 @@ type Service struct {
 	Peers    func() []string // the reachable nodes, including this one
 }
 
-// List implements api.Connectors.
+// List returns the connectors of one direction, sorted by name.
 func (s *Service) List(ctx context.Context, direction v1.ConnectorDirection) ([]v1.Connector, error) {
 	texts := s.Settings.Texts(ctx, kind(direction))
 	if len(texts) == 0 {
@@ -78,7 +78,7 @@ func (s *Service) List(ctx context.Context, direction v1.ConnectorDirection) ([]
 	return list, nil
 }
 
-// Put implements api.Connectors.
+// Put creates or replaces a connector without waiting for it to connect. ErrInvalid names the invalid fields.
 func (s *Service) Put(ctx context.Context, direction v1.ConnectorDirection, name string, cfg v1.ConnectorConfig) (v1.Connector, error) {
 	now := clock.Now()
 	d := &definition{id: id{direction, name}, ConnectorConfig: cfg, Updated: v1.Time(now.UnixMicro())}
@@ -133,7 +133,8 @@ func (s *Service) checkStreamIsFree(ctx context.Context, d *definition) error {
 	return nil
 }
 
-// Delete implements api.Connectors. Repeating it removes a feed consumer or checkpoint that a failed attempt has left.
+// Delete returns ErrNotFound if there is no such connector.
+// Repeating it removes a feed consumer or checkpoint that a failed attempt has left.
 func (s *Service) Delete(ctx context.Context, direction v1.ConnectorDirection, name string) error {
 	i := id{direction, name}
 	d := &definition{id: i}

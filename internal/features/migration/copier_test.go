@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/shard"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -56,7 +57,7 @@ func replicaFiles(t *testing.T, rolled bool) *parquet.Store {
 
 // replicaAt returns a replica whose log has flushed the entries up to an index.
 func replicaAt(t *testing.T, index uint64, leads bool) shard.Source {
-	m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Dir: t.TempDir()})
+	m := machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New, Dir: t.TempDir()})
 	t.Cleanup(m.Close)
 	m.Apply([]machine.Entry{{Data: machine.FeatureEntry(machine.FeatureLevel)}}, make([]any, 1))
 	decision := machine.FlushEntry{To: index}

@@ -36,7 +36,7 @@ func conflict(format string, args ...any) error {
 // errUsed refuses a database that nodes of this cluster have flushed to, as the first release allowed beside the files.
 var errUsed = errors.New("this cluster has already written to that database: use an empty database or schema")
 
-// Status implements api.Migration.
+// Status returns the progress of the move.
 func (s *Service) Status(ctx context.Context) (v1.Migration, error) {
 	r := s.record()
 	out := v1.Migration{Phase: r.Phase, Verified: r.Verified, MigrationTotals: r.Totals, Failure: r.Failure}
@@ -54,7 +54,7 @@ func (s *Service) Status(ctx context.Context) (v1.Migration, error) {
 	return out, nil
 }
 
-// Start implements api.Migration.
+// Start begins a migration, or updates the one under way, without waiting for it. It may be repeated.
 func (s *Service) Start(ctx context.Context, q v1.MigrationRequest) (v1.Migration, error) {
 	err := s.change(ctx, func(r *record) error {
 		r.Confirmed = q.Confirm || r.Confirmed && r.copies()
@@ -163,7 +163,7 @@ func (s *Service) Follow(ctx context.Context, target string) (handled bool) {
 	return true
 }
 
-// Cancel implements api.Migration.
+// Cancel returns ErrConflict after the switch, and ErrNotFound if there has been no migration.
 func (s *Service) Cancel(ctx context.Context) error {
 	return s.change(ctx, func(r *record) error {
 		switch {

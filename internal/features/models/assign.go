@@ -64,7 +64,7 @@ func (d *document) assign(number int, targets []v1.ModelAssignment) error {
 	return nil
 }
 
-// Assign implements api.Models.
+// Assign applies to all readings that are acknowledged after it returns.
 func (s *Service) Assign(ctx context.Context, name string, to v1.ModelTargets) (out v1.ModelAssignments, err error) {
 	targets, err := targetsOf(&to)
 	if err != nil {
@@ -122,7 +122,7 @@ func (d *document) firstLack(devices []machine.Device) string {
 	return ""
 }
 
-// Unassign implements api.Models. Repeating it completes a failed attempt.
+// Unassign removes a model from its devices. Repeating it completes a failed attempt.
 func (s *Service) Unassign(ctx context.Context, name string, from v1.ModelTargets) (out v1.ModelAssignments, err error) {
 	targets, err := targetsOf(&from)
 	if err != nil {

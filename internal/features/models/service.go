@@ -37,20 +37,20 @@ func (m *Manager) Serve(nodes *noderpc.Nodes) {
 	})
 }
 
-// Service implements api.Models for the whole cluster.
+// Service manages the models of the whole cluster.
 type Service struct {
 	*Deps
 	Nodes *noderpc.Nodes
 	Peers func() []string // the reachable nodes, including this one
 }
 
-// List implements api.Models.
+// List returns all models, sorted by name.
 func (s *Service) List(ctx context.Context) ([]v1.Model, error) {
 	docs, _ := parseAll(s.Settings.Texts(ctx, Kind)) // the cluster's status names those that are invalid
 	return s.withStatus(ctx, docs), nil
 }
 
-// Model implements api.Models.
+// Model returns one model.
 func (s *Service) Model(ctx context.Context, name string) (v1.Model, error) {
 	d, err := s.document(ctx, name)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *Service) change(ctx context.Context, name string, create bool, edit fun
 	return d, err
 }
 
-// Add implements api.Models.
+// Add stores a file as the next version, or returns the latest version if that is the same.
 func (s *Service) Add(ctx context.Context, name string, file []byte, spec v1.ModelSpec, note string) (v1.ModelVersion, error) {
 	if err := CheckName(name); err != nil {
 		return v1.ModelVersion{}, statusError{err, v1.ErrInvalid}
@@ -162,7 +162,7 @@ func (d *document) add(kind string, v version) error {
 	return nil
 }
 
-// File implements api.Models.
+// File returns the file of a model.
 func (s *Service) File(ctx context.Context, name string, number int) ([]byte, error) {
 	d, err := s.document(ctx, name)
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Service) File(ctx context.Context, name string, number int) ([]byte, er
 	return s.readFile(ctx, v)
 }
 
-// Delete implements api.Models.
+// Delete removes a version, or all if version is 0. It returns ErrConflict while one of them is assigned.
 func (s *Service) Delete(ctx context.Context, name string, number int) error {
 	var files []blob.Ref
 	_, err := s.change(ctx, name, false, func(d *document) error {

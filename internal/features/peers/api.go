@@ -60,7 +60,7 @@ func (s *Service) current(ctx context.Context) (*detection.Settings, error) {
 	return detection.Parse(s.Control.Documents.Texts(ctx, detection.Kind)[detection.Document])
 }
 
-// List implements api.Peers.
+// List returns all comparisons.
 func (s *Service) List(ctx context.Context) (list []v1.Peers, err error) {
 	current, err := s.current(ctx)
 	if err != nil || len(current.Peers) == 0 {
@@ -87,7 +87,7 @@ func (s *Service) change(do func() error) error {
 	return err
 }
 
-// Set implements api.Peers.
+// Set creates or replaces a comparison.
 func (s *Service) Set(ctx context.Context, name string, c v1.PeerComparison) error {
 	if _, err := filter.ParseSelector(c.Where); err != nil && c.Where != "" {
 		return fmt.Errorf("%w: where: %w", v1.ErrInvalid, err)
@@ -95,12 +95,13 @@ func (s *Service) Set(ctx context.Context, name string, c v1.PeerComparison) err
 	return s.change(func() error { return s.Control.SetComparison(ctx, name, new(peers.Comparison(c))) })
 }
 
-// SetMinChange implements api.Peers.
+// SetMinChange sets the smallest difference that a comparison reports.
 func (s *Service) SetMinChange(ctx context.Context, sensor string, change float64) error {
 	return s.change(func() error { return s.Control.SetMinChange(ctx, sensor, change) })
 }
 
-// Delete implements api.Peers. A repeated call still closes the alerts that a failed one has left.
+// Delete also closes the alerts of the comparison.
+// A repeated call still closes the alerts that a failed one has left.
 func (s *Service) Delete(ctx context.Context, name string) error {
 	current, err := s.current(ctx)
 	if err != nil {
@@ -124,7 +125,7 @@ func (s *Service) closeOrphans(ctx context.Context, id string) error {
 	return s.closeAll(ctx, id)
 }
 
-// Band implements api.Peers.
+// Band takes a period in microseconds.
 func (s *Service) Band(ctx context.Context, name, device, sensor string, from, to int64) (band v1.PeerBand, err error) {
 	ask, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

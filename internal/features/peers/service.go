@@ -54,7 +54,7 @@ type Deps struct {
 	Sensors  *sensor.Registry           // may be nil
 }
 
-// Service runs the comparisons and implements api.Peers.
+// Service runs the comparisons.
 type Service struct {
 	Deps
 	logger *slog.Logger

@@ -20,7 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// List implements api.Sites.
+// List returns all sites by ID.
 func (s *Service) List(ctx context.Context) ([]v1.Site, error) {
 	texts, present := s.deps.Documents.Texts(ctx, Kind), s.presence(ctx)
 	out := make([]v1.Site, len(texts))
@@ -35,7 +35,7 @@ func (s *Service) List(ctx context.Context) ([]v1.Site, error) {
 	return out, g.Wait()
 }
 
-// Site implements api.Sites.
+// Site returns one site.
 func (s *Service) Site(ctx context.Context, id string) (v1.Site, error) {
 	return s.view(ctx, id, s.deps.Documents.Texts(ctx, Kind)[id], s.presence(ctx)[id])
 }
@@ -75,7 +75,7 @@ func describe(id string, site *Site, rec record, p presence) v1.Site {
 	return out
 }
 
-// Create implements api.Sites. It can be repeated until a gateway has enrolled.
+// Create creates a site. It can be repeated until a gateway has enrolled.
 func (s *Service) Create(ctx context.Context, req *v1.SiteRequest) (out v1.SiteEnrollment, err error) {
 	if !telemetry.ValidDeviceID(req.ID) {
 		return out, invalid("invalid site ID %q: use 1 to 128 letters, digits and . _ : @ = ~ -", req.ID)
@@ -127,7 +127,7 @@ func (s *Service) change(ctx context.Context, id string, edit func(*Site) error)
 	return site, err
 }
 
-// NewCode implements api.Sites.
+// NewCode replaces the enrollment code of a site.
 func (s *Service) NewCode(ctx context.Context, id string, req *v1.SiteCodeRequest) (out v1.SiteEnrollment, err error) {
 	site, err := s.change(ctx, id, func(site *Site) (err error) {
 		site.Claim, out, err = s.newClaim(ctx, id, req)
@@ -139,7 +139,7 @@ func (s *Service) NewCode(ctx context.Context, id string, req *v1.SiteCodeReques
 	return out, s.publish(ctx, id, &site)
 }
 
-// Update implements api.Sites.
+// Update changes a site.
 func (s *Service) Update(ctx context.Context, id string, change *v1.SiteSettings) (v1.Site, error) {
 	site, err := s.change(ctx, id, func(site *Site) error { return site.apply(change) })
 	if err == nil {
@@ -151,7 +151,7 @@ func (s *Service) Update(ctx context.Context, id string, change *v1.SiteSettings
 	return s.Site(ctx, id)
 }
 
-// Delete implements api.Sites. Deleting the device removes credentials, record and alerts, and calls Forget.
+// Delete deletes a site. Deleting the device removes credentials, record and alerts, and calls Forget.
 func (s *Service) Delete(ctx context.Context, id string) error {
 	if _, err := parseSite(id, s.deps.Documents.Texts(ctx, Kind)[id]); errors.Is(err, v1.ErrNotFound) {
 		return err

@@ -56,7 +56,7 @@ func (s *Service) newClaim(ctx context.Context, id string, req *v1.SiteCodeReque
 	return claim{Digest: digest([]byte(out.Code)), Expires: int64(out.Expires)}, out, nil
 }
 
-// Entry implements api.Entry for the codes of sites, and passes other requests on.
+// Entry implements identity.Entry for the codes of sites, and passes other requests on.
 type Entry struct {
 	*provision.Service
 	Sites *Service
@@ -65,7 +65,7 @@ type Entry struct {
 // claimPrefix and a site's ID name its claim. Other claims have no slash in their names.
 const claimPrefix = "site/"
 
-// Who implements api.Entry. For a site, Caller.Template carries the digest of the code.
+// Who implements identity.Entry. For a site, Caller.Template carries the digest of the code.
 func (e Entry) Who(ctx context.Context, code string, chain ...*x509.Certificate) (provision.Caller, error) {
 	shown := digest([]byte(code))
 	for id, site := range *e.Sites.all.Load() {
@@ -76,7 +76,7 @@ func (e Entry) Who(ctx context.Context, code string, chain ...*x509.Certificate)
 	return e.Service.Who(ctx, code, chain...)
 }
 
-// Provision implements api.Entry.
+// Provision implements identity.Entry.
 func (e Entry) Provision(ctx context.Context, who provision.Caller, request []byte, parameters map[string]string) (out provision.Issued, r provision.Registered, err error) {
 	id, ok := strings.CutPrefix(who.Claim, claimPrefix)
 	if !ok {

@@ -9,6 +9,10 @@ import (
 	"github.com/sluice-iot/sluice/cluster"
 	"github.com/sluice-iot/sluice/cluster/gossip"
 	"github.com/sluice-iot/sluice/cluster/meta"
+	"github.com/sluice-iot/sluice/internal/features/alerts"
+	"github.com/sluice-iot/sluice/internal/features/publish"
+	"github.com/sluice-iot/sluice/internal/features/query"
+	"github.com/sluice-iot/sluice/internal/httpapi"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/shard"
@@ -27,6 +31,16 @@ type Machine struct {
 	Started func(func() Parts)
 	// Restarting is called when the node begins another run by itself. If damaged is true, it returns an empty disk.
 	Restarting func(cause error, damaged bool) vfs.FS
+	// Rewire may change the parts of the HTTP API before it is served, to set limits or inject faults. It may be nil.
+	Rewire func(*API)
+}
+
+// API is the wiring of the HTTP server.
+type API struct {
+	Config  httpapi.Config
+	Server  httpapi.Deps
+	Publish publish.Deps
+	Query   query.Deps
 }
 
 // Parts are the components of a node that tests inspect. They are set once the node has been ready.
@@ -37,4 +51,6 @@ type Parts struct {
 	Meta     *meta.Meta
 	Host     *shard.Host
 	Router   *route.Router
+	Server   *httpapi.Server
+	Events   *alerts.Hub
 }

@@ -87,7 +87,7 @@ func (v *influx3) parseAll(body io.Reader, parse func(io.Reader) *influx.Reader)
 	var err error
 	for line := 0; err != io.EOF; {
 		if payload, line, err = reader.Next(payload[:0]); err != nil && err != io.EOF {
-			return nil, nil, v.s.BodyError(err, line)
+			return nil, nil, BodyError(err, line, v.s.cfg.ProgressTimeout)
 		}
 	}
 	if rejected, n := reader.Rejected(); n > 0 {

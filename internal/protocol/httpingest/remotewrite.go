@@ -110,7 +110,7 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 	head := make([]byte, 10)
 	n, err := io.ReadFull(r.Body, head)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
-		return nil, nil, s.BodyError(err, 0)
+		return nil, nil, BodyError(err, 0, s.cfg.ProgressTimeout)
 	}
 	size, err := s2.DecodedLen(head[:n])
 	if err != nil {
@@ -135,7 +135,7 @@ func (rw *remoteWrite) read(r *http.Request) (request []byte, release func(), er
 		err = &encodingError{err}
 	}
 	release()
-	return nil, nil, s.BodyError(err, 0)
+	return nil, nil, BodyError(err, 0, s.cfg.ProgressTimeout)
 }
 
 // written tells senders of version 2 what was taken; those of version 1 do not look.

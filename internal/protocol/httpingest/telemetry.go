@@ -122,7 +122,7 @@ func (s *Server) publishOnce(w http.ResponseWriter, r *http.Request, body io.Rea
 	hash := xxh3.New()
 	if !first {
 		if _, err := io.Copy(hash, body); err != nil {
-			return s.answer(r.Context(), w, reply.Counts{}, s.BodyError(err, 0))
+			return s.answer(r.Context(), w, reply.Counts{}, BodyError(err, 0, s.cfg.ProgressTimeout))
 		}
 		if hash.Sum128() != known.body {
 			return reply.Problemf(http.StatusUnprocessableEntity, "this Idempotency-Key was used with a different body: use a new key for every new request")
@@ -172,7 +172,7 @@ func (s *Server) publish(r *http.Request, messages splitter, key string) (reply.
 	if ctx.Err() != nil && !stalled {
 		return counts, ctx.Err()
 	}
-	return counts, s.BodyError(err, number)
+	return counts, BodyError(err, number, s.cfg.ProgressTimeout)
 }
 
 // submit reads the body to its end, or to the first unknown outcome.
@@ -250,7 +250,7 @@ func (s *Server) reserve(ctx context.Context, l *line, t *tally, timer *time.Tim
 }
 
 // BodyError turns what ended a body early into a problem.
-func (s *Server) BodyError(err error, number int) error {
+func BodyError(err error, number int, progressTimeout time.Duration) error {
 	var tooLong *bodyTooLongError
 	var envelope *envelopeError
 	var encoding *encodingError
@@ -265,7 +265,7 @@ func (s *Server) BodyError(err error, number int) error {
 	case errors.As(err, &encoding):
 		return reply.Invalidf("cannot decompress the request body after message %d (%v): compress it again", number, encoding)
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return reply.Problemf(http.StatusRequestTimeout, "request body stalled for %s after message %d: send it without pauses, or in several requests", s.cfg.ProgressTimeout, number)
+		return reply.Problemf(http.StatusRequestTimeout, "request body stalled for %s after message %d: send it without pauses, or in several requests", progressTimeout, number)
 	}
 	return reply.Invalidf("request body was truncated after message %d (%v): send it again", number, err)
 }

@@ -84,7 +84,7 @@ func GetPlotWith(ctx context.Context, client *http.Client, url string) (p Plot, 
 	return p, nil
 }
 
-// RefreshDelay is the time after which internal/server/console/static/lines.js reloads a live plot, given the duration of the last request.
+// RefreshDelay is the time after which internal/console/static/lines.js reloads a live plot, given the duration of the last request.
 func (p *Plot) RefreshDelay(elapsed time.Duration) time.Duration {
 	return min(max(5*time.Second, time.Duration(p.Step)*time.Millisecond/2, 10*elapsed), 5*time.Minute)
 }

@@ -17,7 +17,7 @@ import (
 
 // replicatedState lists the directories whose files earlier*.go may know earlier levels and meanings. A final slash includes
 // the subdirectories.
-var replicatedState = strings.Fields(`cluster/meta shard shard/device shard/device/ shard/machine internal/edge/monitor internal/lib/meaning
+var replicatedState = strings.Fields(`cluster/meta shard shard/device shard/device/ shard/extension shard/machine internal/edge/monitor internal/lib/meaning
 	internal/features/alerts/alertlog internal/features/alerts/rules internal/features/audit/state/ internal/features/backup/host
 	internal/features/commands/state internal/features/firmware/state/ internal/features/jobs/state internal/features/jobs/state/
 	internal/features/shadows/state`)

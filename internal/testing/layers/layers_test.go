@@ -108,16 +108,10 @@ func (g graph) dependencies(pkg string) map[string]string {
 	return chains
 }
 
-// hostedState matches the one exception: a shard constructs the replicated state of features.
-var hostedState = regexp.MustCompile(`^shard(/machine|/query|/route)? imports internal/features/` +
-	`(\w+/state\S*|alerts/(alertlog|history|rules)|apply/ownership|hold) `)
-
 // The layers are totally ordered, so they cannot form a cycle.
 func TestImportsFollowLayers(t *testing.T) {
 	for _, violation := range readGraph(t).violations(readLayers(t)) {
-		if !hostedState.MatchString(violation) {
-			t.Error(violation + ": see docs/design.md#layers")
-		}
+		t.Error(violation + ": see docs/design.md#layers")
 	}
 }
 
@@ -150,7 +144,7 @@ func TestClientImportsNoServerCode(t *testing.T) {
 
 func TestFeaturesHaveOneShape(t *testing.T) {
 	for _, feature := range []string{"commands", "firmware", "jobs", "shadows"} {
-		for _, part := range strings.Fields("internal/features/%s/state internal/features/%s/doc.go internal/server/%s.go api/v1/%s.go api/client/%s.go docs/guides/%s.md") {
+		for _, part := range strings.Fields("internal/features/%s/state internal/features/%s/doc.go internal/features/%s/routes.go api/v1/%s.go api/client/%s.go docs/guides/%s.md") {
 			if _, err := os.Stat(root + fmt.Sprintf(part, feature)); err != nil {
 				t.Errorf("%v: see CONTRIBUTING.md#adding-a-feature", err)
 			}

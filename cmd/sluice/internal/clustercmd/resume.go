@@ -10,7 +10,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 )
 
 // heldShown is how many messages and shadows the table has.
@@ -59,7 +59,7 @@ func printHold(list *v1.Hold) error {
 	omitted := false
 	for _, item := range list.Items {
 		shown[item.Kind]++
-		numerous := item.Kind == hold.KindMessage || item.Kind == hold.KindRetained || item.Kind == hold.KindShadow
+		numerous := item.Kind == holdstate.KindMessage || item.Kind == holdstate.KindRetained || item.Kind == holdstate.KindShadow
 		if numerous && shown[item.Kind] > heldShown {
 			omitted = true
 			continue
@@ -71,8 +71,8 @@ func printHold(list *v1.Hold) error {
 	}
 	if omitted {
 		fmt.Fprintf(output.Stdout, "in total: %d queued messages, %d retained messages and %d shadows; --json lists more\n",
-			list.Totals[hold.KindMessage], list.Totals[hold.KindRetained], list.Totals[hold.KindShadow])
+			list.Totals[holdstate.KindMessage], list.Totals[holdstate.KindRetained], list.Totals[holdstate.KindShadow])
 	}
-	fmt.Fprintf(output.Stdout, "the %s may have undone %s\n", list.Cause, hold.Undone)
+	fmt.Fprintf(output.Stdout, "the %s may have undone %s\n", list.Cause, holdstate.Undone)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
-	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/features/alerts/convert"
 )
 
 // DetectCmd is the command "sluice detect".
@@ -116,7 +116,7 @@ func (c *DetectCmd) Run() error {
 func (c *DetectCmd) print(out *bufio.Writer, f *detection) error {
 	if c.JSON {
 		for i := range f.found {
-			if err := output.JSONLine(out, server.AnomalyOf(&f.found[i])); err != nil {
+			if err := output.JSONLine(out, convert.AnomalyOf(&f.found[i])); err != nil {
 				return err
 			}
 		}
@@ -135,7 +135,7 @@ func (c *DetectCmd) print(out *bufio.Writer, f *detection) error {
 	fmt.Fprintln(out)
 	t := view.AnomalyTable(out)
 	for i := range f.found {
-		a := server.AnomalyOf(&f.found[i])
+		a := convert.AnomalyOf(&f.found[i])
 		t.Row(view.AnomalyRow(&a)...)
 	}
 	return t.Flush()

@@ -16,8 +16,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/seriesfile"
 	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
+	"github.com/sluice-iot/sluice/internal/features/query"
 	"github.com/sluice-iot/sluice/internal/lib/nearest"
-	"github.com/sluice-iot/sluice/internal/server"
 )
 
 // forecastReadingsMax bounds the readings in memory, at 16 bytes each.
@@ -53,7 +53,7 @@ func (c *ForecastCmd) forecastFile(ctx context.Context, o forecast.Options, at t
 		if errors.Is(err, forecast.ErrInvalid) {
 			err = p.skip(name.device, name.sensor, err.Error())
 		} else if err == nil {
-			err = p.print(new(server.ForecastOf(name.device, name.sensor, f)))
+			err = p.print(new(query.ForecastOf(name.device, name.sensor, f)))
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err

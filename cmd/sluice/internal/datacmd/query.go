@@ -17,8 +17,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+	"github.com/sluice-iot/sluice/internal/features/query"
 	"github.com/sluice-iot/sluice/internal/lib/duration"
-	"github.com/sluice-iot/sluice/internal/server"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -148,9 +148,9 @@ func (c *QueryCmd) withBuckets(q client.ReadingsQuery) (_ client.ReadingsQuery, 
 	q.Fill, q.By, q.Top, q.Bottom = c.Fill, c.By, c.Top, c.Bottom
 	if c.Step == v1.StepAll {
 		q.Whole = true
-	} else if server.ByCalendar(c.Step, c.TZ) {
+	} else if query.ByCalendar(c.Step, c.TZ) {
 		q.Calendar, q.TimeZone = c.Step, c.TZ
-	} else if q.Step, err = server.ParseStep(c.Step); err != nil {
+	} else if q.Step, err = query.ParseStep(c.Step); err != nil {
 		return q, fmt.Errorf("--step: %w", err)
 	}
 	if q.Desc {

@@ -26,8 +26,8 @@ import (
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/progress"
 	"github.com/sluice-iot/sluice/internal/features/importer"
 	"github.com/sluice-iot/sluice/internal/features/importer/datafile"
+	"github.com/sluice-iot/sluice/internal/httpapi"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
-	"github.com/sluice-iot/sluice/internal/server"
 )
 
 const (
@@ -224,7 +224,7 @@ func (im *fleetImport) prepare(l *fleetLine) (err error) {
 		return err
 	}
 	r := &l.ask
-	if why := server.CheckDeviceID(r.Device); why != "" {
+	if why := httpapi.CheckDeviceID(r.Device); why != "" {
 		return fmt.Errorf("invalid device id %q: %s", r.Device, why)
 	}
 	if r.Fingerprint+r.Certificate+r.Password+r.PasswordHash != "" || !im.makesTokens && im.certificates == "" {

@@ -10,8 +10,8 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/view"
+	"github.com/sluice-iot/sluice/internal/features/alerts/convert"
 	"github.com/sluice-iot/sluice/internal/lib/spreadsheet"
-	"github.com/sluice-iot/sluice/internal/server"
 )
 
 // printer prints the results of a trial.
@@ -104,7 +104,7 @@ func (t *trial) printRowJSON(device string, time int64, r *scoring.Result) error
 
 func (t *trial) printAnomaliesJSON() error {
 	for _, a := range t.found {
-		if err := output.JSONLine(output.Stdout, server.AnomalyOf(a)); err != nil {
+		if err := output.JSONLine(output.Stdout, convert.AnomalyOf(a)); err != nil {
 			return err
 		}
 	}

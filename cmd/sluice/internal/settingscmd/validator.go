@@ -11,13 +11,12 @@ import (
 	"github.com/sluice-iot/sluice/cluster/settings"
 	"github.com/sluice-iot/sluice/internal/auth/policy"
 	"github.com/sluice-iot/sluice/internal/features/alerts/notify"
+	"github.com/sluice-iot/sluice/internal/features/apply/kinds"
 	"github.com/sluice-iot/sluice/internal/features/connectors"
 	"github.com/sluice-iot/sluice/internal/features/identity/people"
 	"github.com/sluice-iot/sluice/internal/features/peers"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
-	"github.com/sluice-iot/sluice/internal/server"
-	"github.com/sluice-iot/sluice/internal/server/backend"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
@@ -32,7 +31,7 @@ func (fixedState) IsLeader() bool             { return false }
 func (fixedState) Leader() string             { return "" }
 
 // newValidator runs the checks of a node on an empty cluster of this release, which has only the named policies.
-func newValidator(policies []string) server.Settings {
+func newValidator(policies []string) kinds.Declared {
 	existing := map[string]string{}
 	for _, name := range policies {
 		existing[name] = "dry_run: true"
@@ -43,13 +42,13 @@ func newValidator(policies []string) server.Settings {
 	}}}
 	logger := slog.New(slog.DiscardHandler)
 	keys := secretbox.Keyring{rand.Text()}
-	documents := settings.New(logger, group, nil, backend.SettingDocuments(backend.SettingParts{
+	documents := settings.New(logger, group, nil, kinds.SettingDocuments(kinds.SettingParts{
 		Keys:       keys,
 		Mapper:     mapping.New(nil),
 		People:     new(people.Directory),
 		Connectors: connectors.NewManager(logger, prometheus.NewRegistry()).Kind,
 	})...)
-	return backend.OfflineSettings(group, documents, backend.SettingServices{
+	return kinds.OfflineSettings(group, documents, kinds.SettingServices{
 		Receivers:  notify.NewValidator(group, documents, keys),
 		Connectors: &connectors.Service{Settings: documents},
 		Peers:      &peers.Service{Deps: peers.Deps{Control: &detection.Control{Documents: documents}}},

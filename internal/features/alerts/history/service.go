@@ -19,7 +19,7 @@ import (
 // Cluster reaches the leaders of the shards.
 type Cluster interface {
 	// WithLayout calls read, and fails if the cluster was resized meanwhile.
-	WithLayout(ctx context.Context, read func(Layout) error) error
+	WithLayout(ctx context.Context, read func(shards, groups uint32) error) error
 	// AskAlerts sends a request to Serve.
 	AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func(frame []byte) error) error
 	// AcknowledgeAll reports for each alert whether its shard still lists it.
@@ -96,7 +96,7 @@ func (s *Service) List(ctx context.Context, q alertquery.Query) (Result, error) 
 }
 
 func (s *Service) list(ctx context.Context, q alertquery.Query, withStore bool) (result Result, err error) {
-	err = s.Cluster.WithLayout(ctx, func(l Layout) error {
+	err = s.withLayout(ctx, func(l Layout) error {
 		page := alertquery.NewPage(q)
 		if err := s.collect(ctx, opList, l.listing(&q), page); err != nil {
 			return err
@@ -202,4 +202,8 @@ func (s *Service) ask(ctx context.Context, op operation, q *alertquery.Query, ca
 		})
 	}
 	return group.Wait()
+}
+
+func (s *Service) withLayout(ctx context.Context, read func(Layout) error) error {
+	return s.Cluster.WithLayout(ctx, func(shards, groups uint32) error { return read(Layout{shards, groups}) })
 }

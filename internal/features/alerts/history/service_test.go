@@ -54,8 +54,8 @@ func newService(t *testing.T) (*Service, *testCluster) {
 	}, c
 }
 
-func (c *testCluster) WithLayout(_ context.Context, read func(Layout) error) error {
-	return read(Layout{testShards, testShards + 1})
+func (c *testCluster) WithLayout(_ context.Context, read func(shards, groups uint32) error) error {
+	return read(testShards, testShards+1)
 }
 
 func (c *testCluster) AskAlerts(ctx context.Context, shard telemetry.ShardID, request []byte, use func([]byte) error) error {

@@ -55,7 +55,7 @@ func (c *counter) merge(frame []byte) error {
 func (s *Service) Summary(ctx context.Context, q alertquery.Query) (alertapi.AlertSummary, error) {
 	q.Open = new(true)
 	counts := newCounter()
-	err := s.Cluster.WithLayout(ctx, func(l Layout) error {
+	err := s.withLayout(ctx, func(l Layout) error {
 		return s.ask(ctx, opSummary, &q, l.listing(&q), func(_ telemetry.ShardID, frame []byte) error { return counts.merge(frame) })
 	})
 	return counts.AlertSummary, err

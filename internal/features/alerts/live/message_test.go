@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sluice-iot/sluice/anomaly"
-	"github.com/sluice-iot/sluice/internal/server"
+	"github.com/sluice-iot/sluice/internal/features/alerts/convert"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -19,7 +19,7 @@ func TestMQTTMessageHasTheAnomalyOfTheAPI(t *testing.T) {
 		{Transition: anomaly.Updated, Anomaly: telemetry.Anomaly{ID: "model.m:1", Shares: "t", Severity: 90, AckedBy: "ann", Acked: 1e15}},
 	} {
 		e.Anomaly.Device, e.Anomaly.Sensor, e.Anomaly.Opened = "d", "t", 1_790_000_000_000_001
-		listed, _ := json.Marshal(server.AnomalyOf(&e.Anomaly))
+		listed, _ := json.Marshal(convert.AnomalyOf(&e.Anomaly))
 		want := fmt.Sprintf(`{"event":%q,"anomaly":%s}`, kindOf(&e), listed)
 		if topic, got := anomalies.Message(&e.Anomaly, e.Transition); topic != "anomalies/d" || string(got) != want {
 			t.Errorf("got %s %s, want %s", topic, got, want)

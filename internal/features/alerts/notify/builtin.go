@@ -12,8 +12,8 @@ import (
 	"github.com/sluice-iot/sluice/api/v1/alertapi"
 	"github.com/sluice-iot/sluice/cluster/meta"
 	"github.com/sluice-iot/sluice/cluster/noderpc"
-	"github.com/sluice-iot/sluice/internal/features/alerts"
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
+	"github.com/sluice-iot/sluice/internal/features/alerts/convert"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -170,7 +170,7 @@ func (s *Service) describeBuiltIn(context.Context, struct{}) (*alertapi.Receiver
 
 func webhookEvent(item *alertlog.Item, attempt int) WebhookEvent {
 	e := WebhookEvent{Kind: "opened", ID: item.ID, Severity: item.Severity, Attempt: attempt}
-	e.Anomaly, _ = json.Marshal(alerts.AlertOf(&item.Anomaly)) // its types encode every value
+	e.Anomaly, _ = json.Marshal(convert.AlertOf(&item.Anomaly)) // its types encode every value
 	if len(item.Events) == 0 {
 		return e
 	}

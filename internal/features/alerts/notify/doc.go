@@ -1,4 +1,4 @@
-// Package notify sends alerts to mail, Slack, Alertmanager and templated webhooks, and implements api.Notifications.
+// Package notify sends alerts to mail, Slack, Alertmanager and templated webhooks, and implements alerts.Notifications.
 //
 // Receivers and silences are cluster settings. The secrets of a receiver are encrypted by package secretbox. Each shard
 // records which alerts each receiver has accepted (package alertlog), and a setting does the same for cluster alarms.

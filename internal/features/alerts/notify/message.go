@@ -12,8 +12,8 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/api/v1/alertapi"
-	"github.com/sluice-iot/sluice/internal/features/alerts"
 	"github.com/sluice-iot/sluice/internal/features/alerts/alertlog"
+	"github.com/sluice-iot/sluice/internal/features/alerts/convert"
 	"github.com/sluice-iot/sluice/internal/lib/alarm"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -60,7 +60,7 @@ func statusOf(a *alertlog.Alert) string {
 func isWithdrawn(a *alertlog.Alert) bool { return a.EndReason.Withdrawal() != "" }
 
 func alertOf(a *alertlog.Alert) alert {
-	out := alert{Status: statusOf(a), Summary: summary(a), Alert: alerts.AlertOf(&a.Anomaly)}
+	out := alert{Status: statusOf(a), Summary: summary(a), Alert: convert.AlertOf(&a.Anomaly)}
 	out.Groups = slices.Collect(telemetry.Items(a.Groups))
 	if a.Kind == telemetry.AlertCluster {
 		out.Alarm = alarmOf(&a.Anomaly)

@@ -152,7 +152,7 @@ func (s *Service) remove(ctx context.Context, kind, noun, name string) error {
 	})
 }
 
-// Receivers implements api.Notifications.
+// Receivers implements alerts.Notifications.
 func (s *Service) Receivers(ctx context.Context) (out []alertapi.Receiver, _ error) {
 	texts := s.deps.Settings.Texts(ctx, receiversKind)
 	var statuses map[string]alertapi.ReceiverStatus
@@ -178,7 +178,7 @@ func (s *Service) Receivers(ctx context.Context) (out []alertapi.Receiver, _ err
 	return out, nil
 }
 
-// PutReceiver implements api.Notifications.
+// PutReceiver implements alerts.Notifications.
 func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.ReceiverRequest) (alertapi.Receiver, error) {
 	if !telemetry.ValidDeviceID(name) {
 		return alertapi.Receiver{}, invalid(fmt.Errorf("invalid receiver name %.140q: use letters, digits and . _ : @ = ~ -", name))
@@ -206,7 +206,7 @@ func (s *Service) PutReceiver(ctx context.Context, name string, req alertapi.Rec
 	return alertapi.Receiver{Name: name, ReceiverSettings: r.ReceiverSettings, Destination: r.destination()}, s.awaitReceiver(ctx, s.storedID(ctx, name), true)
 }
 
-// RemoveReceiver implements api.Notifications.
+// RemoveReceiver implements alerts.Notifications.
 func (s *Service) RemoveReceiver(ctx context.Context, name string) error {
 	id := s.storedID(ctx, name)
 	err := s.remove(ctx, receiversKind, "receiver", name)
@@ -258,7 +258,7 @@ func (s *Service) Definitions(ctx context.Context) (map[string]alertapi.Receiver
 	return all, nil
 }
 
-// TestReceiver implements api.Notifications. The test comes from the node that sends notifications, because firewalls and
+// TestReceiver implements alerts.Notifications. The test comes from the node that sends notifications, because firewalls and
 // trusted CAs may differ between nodes.
 func (s *Service) TestReceiver(ctx context.Context, name string) (alertapi.ReceiverTest, error) {
 	if s.deps.Settings.Texts(ctx, receiversKind)[name] == "" && (name != builtInName || s.builtInReceiver(ctx) == nil) {

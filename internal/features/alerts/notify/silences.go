@@ -50,13 +50,13 @@ func (c *config) activeSilences(now time.Time) (out []alertlog.Matcher) {
 
 func timeOf(t time.Time) apitype.Time { return apitype.Time(t.UnixMicro()) }
 
-// Silences implements api.Notifications.
+// Silences implements alerts.Notifications.
 func (s *Service) Silences(ctx context.Context) ([]alertapi.Silence, error) {
 	now := timeOf(s.deps.Now())
 	return slices.DeleteFunc(parseSilences(s.deps.Settings.Texts(ctx, silencesKind)), func(x alertapi.Silence) bool { return x.Ends <= now }), nil
 }
 
-// CreateSilence implements api.Notifications.
+// CreateSilence implements alerts.Notifications.
 func (s *Service) CreateSilence(ctx context.Context, user string, req alertapi.SilenceRequest) (alertapi.Silence, error) {
 	if err := s.available(); err != nil {
 		return alertapi.Silence{}, err
@@ -112,7 +112,7 @@ func newSilence(req *alertapi.SilenceRequest, now apitype.Time) (alertapi.Silenc
 	return s, checkMatcher(m)
 }
 
-// RemoveSilence implements api.Notifications.
+// RemoveSilence implements alerts.Notifications.
 func (s *Service) RemoveSilence(ctx context.Context, id string) error {
 	return s.remove(ctx, silencesKind, "silence", id)
 }

@@ -11,7 +11,7 @@
 //   - That entry is written when every replica has read its snapshot back with the right digest, and has all files.
 //   - Every step of a restore can be repeated. What an earlier attempt has brought of another backup is removed first.
 //
-// All methods may be called from any goroutine. Errors are those of package api.
+// All methods may be called from any goroutine. Errors are those of package api/v1.
 //
 //	s := host.New(logger, deps)
 //	err = s.Wait(ctx) // after the node has joined, before its replicas are opened

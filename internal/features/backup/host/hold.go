@@ -5,7 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/api/v1/transfer"
 	"github.com/sluice-iot/sluice/cluster/meta"
-	"github.com/sluice-iot/sluice/internal/features/hold"
+	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 )
 
 func (s *Service) now() int64 {
@@ -20,7 +20,7 @@ func Paused(st *meta.State) bool {
 	if Pending(st) {
 		return recordOf(st).Hold != 0
 	}
-	return hold.Parse(st.Settings[hold.Name].Texts[hold.Name]).PausesOutside()
+	return holdstate.Parse(st.Settings[holdstate.Name].Texts[holdstate.Name]).PausesOutside()
 }
 
 // holdFor returns record.Hold. A restore that continues keeps it, because some shards may have it already.
@@ -46,7 +46,7 @@ func (s *Service) addHold(settings transfer.Settings, r *record) []string {
 	// Shadows know the time of a value only to the second, so none may be written in the second of the hold.
 	next := time.UnixMicro(r.Hold).Truncate(time.Second).Add(time.Second)
 	time.Sleep(min(next.Sub(time.UnixMicro(s.now())), time.Second))
-	settings[hold.Name] = map[string]string{hold.Name: hold.Record{Since: r.Hold, Cause: hold.Restore, Outside: true}.Text()}
+	settings[holdstate.Name] = map[string]string{holdstate.Name: holdstate.Record{Since: r.Hold, Cause: holdstate.Restore, Outside: true}.Text()}
 	return []string{"jobs, rollouts, actions of rules, desired states and messages from the backup do not act on devices, " +
 		"and sources, sinks, receivers and uploads to buckets wait: " +
 		"review them with `sluice cluster resume`"}

@@ -36,7 +36,7 @@ var ofTheNodes = []string{nodecert.Kind, "changes", migration.Kind, limits.Name,
 // syncMax is how long to wait for the meta group: an election takes less.
 const syncMax = 5 * time.Second
 
-// Describe implements api.Backups.
+// Describe leaves out the settings if they have a known version.
 func (s *Service) Describe(ctx context.Context, known uint64) (d transfer.Description, err error) {
 	if st := s.Meta.State(); !st.Initialized() || Pending(st) {
 		return d, conflict("no cluster to back up: this node has not joined one yet, or a restore is in progress")
@@ -95,7 +95,7 @@ func firmwareOf(st *meta.State) map[string]blob.Ref {
 	return out
 }
 
-// ReadFirmware implements api.Backups.
+// ReadFirmware writes a firmware file of the backup.
 func (s *Service) ReadFirmware(ctx context.Context, sum string, w io.Writer) error {
 	ref, ok := firmwareOf(s.Meta.State())[sum]
 	if !ok {
@@ -127,7 +127,7 @@ const (
 	logBytesMax = 1 << 20
 )
 
-// ReadLog implements api.Backups.
+// ReadLog returns the log entries of a shard.
 func (s *Service) ReadLog(ctx context.Context, q transfer.LogRequest) (transfer.Log, error) {
 	a, _, err := s.askLeader(ctx, q)
 	return a, err
@@ -241,12 +241,12 @@ func (s *Service) deleted(of transfer.Source, o shard.Original) uint64 {
 	return followed
 }
 
-// ReadSnapshot implements api.Backups.
+// ReadSnapshot writes the snapshot of a shard.
 func (s *Service) ReadSnapshot(ctx context.Context, of transfer.Source, w io.Writer) error {
 	return s.read(ctx, order{Do: readSnapshot, Source: of}, w)
 }
 
-// ReadFiles implements api.Backups.
+// ReadFiles writes the stored files of a shard.
 func (s *Service) ReadFiles(ctx context.Context, of transfer.Source, r store.Range, w io.Writer) error {
 	return s.read(ctx, order{Do: readFiles, Source: of, Range: r}, w)
 }

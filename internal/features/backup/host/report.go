@@ -7,7 +7,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/backup/backupwatch"
 )
 
-// ReportBackup implements api.BackupReports.
+// ReportBackup records the outcome of a backup.
 func (s *Service) ReportBackup(ctx context.Context, maxAge time.Duration) error {
 	state := s.Meta.State()
 	edit := func(old string) (string, error) {

@@ -27,7 +27,7 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
-// BeginRestore implements api.Backups.
+// BeginRestore creates a cluster that waits for FinishRestore. All of these can be repeated.
 func (s *Service) BeginRestore(ctx context.Context, q *transfer.Restore) (p transfer.Plan, err error) {
 	st := s.Meta.State()
 	p.Cluster, p.Nodes = st.ClusterID, len(st.Nodes)
@@ -203,12 +203,12 @@ func (s *Service) staged(ctx context.Context, backup string) ([]transfer.Staged,
 	return out, nil
 }
 
-// WriteFiles implements api.Backups.
+// WriteFiles restores the stored files of a shard.
 func (s *Service) WriteFiles(ctx context.Context, to transfer.Target, body io.Reader) error {
 	return s.write(ctx, writeFiles, to, body)
 }
 
-// WriteSnapshot implements api.Backups.
+// WriteSnapshot restores the snapshot of a shard.
 func (s *Service) WriteSnapshot(ctx context.Context, to transfer.Target, body io.Reader) error {
 	return s.write(ctx, writeSnapshot, to, body)
 }
@@ -243,7 +243,7 @@ func (s *Service) write(ctx context.Context, do string, to transfer.Target, body
 	return unavailable(s.tee(ctx, peers, order{Do: do, Source: transfer.Source{Shard: to.Shard}, Backup: to.Backup}, body))
 }
 
-// WriteFirmware implements api.Backups.
+// WriteFirmware restores a firmware file.
 func (s *Service) WriteFirmware(ctx context.Context, backup, sum string, size int64, body io.Reader) error {
 	if _, err := s.restoring(backup); err != nil {
 		return unavailable(fmt.Errorf("node %s: %w", nameOf(s.Self), err))
@@ -255,7 +255,7 @@ func (s *Service) WriteFirmware(ctx context.Context, backup, sum string, size in
 	return unavailable(err)
 }
 
-// FinishRestore implements api.Backups.
+// FinishRestore completes a restore.
 func (s *Service) FinishRestore(ctx context.Context, q *transfer.Finish) (out transfer.Started, err error) {
 	switch r := recordOf(s.Meta.State()); {
 	case r == nil || r.Backup != q.Backup:

@@ -58,7 +58,7 @@ type Deps struct {
 	Settings *settings.Settings
 }
 
-// Service implements api.Backups.
+// Service is the part of a node that backups read and restores write.
 type Service struct {
 	Deps
 	logger *slog.Logger

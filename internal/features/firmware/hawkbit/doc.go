@@ -1,5 +1,5 @@
 // Package hawkbit offers the jobs of rollouts to clients of Eclipse hawkBit's Direct Device Integration API: SWUpdate,
-// rauc-hawkbit-updater, Zephyr. It has the meaning of the routes; package api has their HTTP.
+// rauc-hawkbit-updater, Zephyr.
 //
 // A controller is a device, an action one execution of a job that installs firmware, and its attributes (configData) are
 // the metadata of a message. So "closed, success" is a claim, as SUCCEEDED is over MQTT, and the update counts when the

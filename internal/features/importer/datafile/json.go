@@ -3,12 +3,14 @@ package datafile
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 const (
@@ -114,63 +116,34 @@ func (k *keys) flatten(cells [][]byte, raw []byte, prefix string) [][]byte {
 	return cells
 }
 
-// each calls do for the members of an object, or of a list, whose keys are numbers from 0.
+// decoders spares each nested value an allocation.
+var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
+// each calls do for the members of a valid object, or of a list, whose keys are numbers from 0. Keys and values refer to raw.
 func each(raw []byte, do func(key, value []byte)) {
-	i, n := 1, 0
-	for {
-		for i < len(raw) && (raw[i] <= ' ' || raw[i] == ',') {
-			i++
-		}
-		if i >= len(raw) || raw[i] == '}' || raw[i] == ']' {
-			return
-		}
-		key := []byte(nil)
-		if raw[0] == '{' {
-			end := valueEnd(raw, i)
-			key = raw[i:end]
-			for i = end; raw[i] <= ' ' || raw[i] == ':'; i++ {
-			}
+	d := decoders.Get().(*jsontext.Decoder)
+	defer decoders.Put(d)
+	d.Reset(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	next := func() []byte {
+		value, _ := d.ReadValue() // it is empty after an error
+		end := int(d.InputOffset())
+		return raw[end-len(value) : end]
+	}
+	begin, _ := d.ReadToken()
+	isObject := begin.Kind() == '{'
+	for n := 0; d.PeekKind() != '}' && d.PeekKind() != ']'; n++ {
+		var key []byte
+		if isObject {
+			key = next()
 		} else {
 			key = strconv.AppendInt(nil, int64(n), 10)
 		}
-		end := valueEnd(raw, i)
-		do(key, raw[i:end])
-		i = end
-		n++
-	}
-}
-
-// valueEnd is the place behind the value that begins at i.
-func valueEnd(raw []byte, i int) int {
-	depth := 0
-	for ; i < len(raw); i++ {
-		switch raw[i] {
-		case '"':
-			for i++; raw[i] != '"'; i++ {
-				if raw[i] == '\\' {
-					i++
-				}
-			}
-		case '{', '[':
-			depth++
-		case '}', ']':
-			if depth == 0 {
-				return i
-			}
-			depth--
-		case ',', ':', ' ', '\t', '\n', '\r':
-			if depth == 0 {
-				return i
-			}
-			continue
-		default:
-			continue
+		value := next()
+		if len(value) == 0 {
+			return
 		}
-		if depth == 0 {
-			return i + 1
-		}
+		do(key, value)
 	}
-	return i
 }
 
 func unquote(quoted []byte) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/anomaly"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/features/models"
 	"github.com/sluice-iot/sluice/internal/protocol/edgeproto"
 	"github.com/sluice-iot/sluice/shard/device"
@@ -34,7 +35,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, documents map[string]map[string]string) *cluster {
-	c := &cluster{t: t, shard: machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams())})}
+	c := &cluster{t: t, shard: machine.New(machine.Config{Detector: anomaly.New(anomaly.DefaultParams()), Features: components.New})}
 	c.must(c.apply(machine.FeatureEntry(machine.FeatureLevel)))
 	c.Service = New(slog.New(slog.DiscardHandler), Deps{
 		Shards: c, Models: &models.Exporter{}, Sync: context.Context.Err, Owns: func(site, _ string) bool { return site != "deleted" },

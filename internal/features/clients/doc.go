@@ -1,0 +1,2 @@
+// Package clients lists, disconnects and publishes to the MQTT clients of all nodes, and manages retained messages and policies.
+package clients

@@ -1,0 +1,3 @@
+// Package identity manages the credentials of people, programs, devices and nodes, and closes or opens a cluster. Its
+// subpackages check those credentials when a client connects.
+package identity

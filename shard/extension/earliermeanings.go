@@ -1,0 +1,7 @@
+package extension
+
+import (
+	"github.com/sluice-iot/sluice/internal/lib/meaning"
+)
+
+type earlierMeanings = meaning.Set
