@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/testing/testenv"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
@@ -61,7 +62,7 @@ type network struct {
 func newNetwork(shards int, judge func() fate) *network {
 	n := &network{judge: judge, shards: map[telemetry.ShardID]*machine.Replay{}}
 	for id := range shards {
-		n.shards[telemetry.ShardID(id)] = machine.NewReplay(telemetry.ShardID(id))
+		n.shards[telemetry.ShardID(id)] = machine.NewReplay(telemetry.ShardID(id), components.New)
 	}
 	return n
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -40,7 +41,7 @@ type reading struct {
 func (r *Run) replays(node string, h *History, res *Result) func(telemetry.ShardID) *replay {
 	return func(id telemetry.ShardID) *replay {
 		return &replay{
-			node: node, shard: id, machine: machine.NewReplay(id), replicas: r.replicasSeen[uint32(id)],
+			node: node, shard: id, machine: machine.NewReplay(id, components.New), replicas: r.replicasSeen[uint32(id)],
 			scores: map[reading]float32{}, history: h, res: res,
 		}
 	}

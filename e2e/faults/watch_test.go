@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sluice-iot/sluice/bench"
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -60,7 +61,7 @@ func TestWrongScoreIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	healthy := machine.NewReplay(0)
+	healthy := machine.NewReplay(0, components.New)
 	healthy.Apply(1, entry)
 	seen := &Run{replicasSeen: map[uint32][]replica{0: {{"n0", rpc.ReplicaStatus{Applied: 1, Digest: healthy.Digest()}}}}}
 	stored := func(change float32) map[string]map[string][]bench.Stored {

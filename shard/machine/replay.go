@@ -5,6 +5,7 @@ import (
 
 	"github.com/sluice-iot/sluice/anomaly"
 	"github.com/sluice-iot/sluice/shard/device/readings"
+	"github.com/sluice-iot/sluice/shard/extension"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
 )
@@ -28,9 +29,9 @@ func (l entries) Holds(uint64, uint64) (uint64, bool) { return 1, true }
 
 // NewReplay returns a state machine before its first entry, with the detectors'
 // default parameters.
-func NewReplay(id telemetry.ShardID) *Replay {
+func NewReplay(id telemetry.ShardID, features extension.Factory) *Replay {
 	log := entries{}
-	return &Replay{machine: New(Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Log: log}), log: log}
+	return &Replay{machine: New(Config{Shard: id, Detector: anomaly.New(anomaly.DefaultParams()), Features: features, Log: log}), log: log}
 }
 
 // Apply applies one entry, of term 1; indexes ascend. The answer to a block is a

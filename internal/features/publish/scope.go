@@ -122,6 +122,9 @@ func dropOutsiders(g *httpapi.GroupScope, p *telemetry.Publish) (dropped int) {
 // confineTopicMessage refuses the telemetry of devices outside the groups of the sender.
 func (s *routes) confineTopicMessage(ctx context.Context, m *clients.TopicMessage) {
 	g := httpapi.GroupScopeOf(ctx)
+	if g == nil {
+		return
+	}
 	m.Check = func(p *telemetry.Publish) error {
 		denial, err := s.denial(ctx, g, p)
 		if denial != "" {

@@ -15,10 +15,10 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/yamldoc"
 )
 
-var kinds = []v1.SettingKind{{Name: "mapping", Text: true}, {Name: "receiver", Secrets: []string{"url", "headers"}}}
+var knownKinds = []v1.SettingKind{{Name: "mapping", Text: true}, {Name: "receiver", Secrets: []string{"url", "headers"}}}
 
 func parsed(text string) ([]v1.Setting, error) {
-	r := reader{kinds: kinds[:1]}
+	r := reader{kinds: knownKinds[:1]}
 	r.parse("f", yamldoc.Text([]byte(text)))
 	return r.request.Settings, errors.Join(r.problems...)
 }
@@ -86,7 +86,7 @@ func TestConfigMapDirectoryAndSecretFiles(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	req, err := (&ApplyCmd{File: []string{dir}}).read(kinds)
+	req, err := (&ApplyCmd{File: []string{dir}}).read(knownKinds)
 	if want := map[string]string{"env:KEY": "k", "file:" + dir + "/url": "u"}; err != nil || len(req.Settings) != 1 || !reflect.DeepEqual(req.Secrets, want) {
 		t.Errorf("%s, %v; want one setting and the secrets %v", mustJSON(req), err, want)
 	}
