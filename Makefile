@@ -230,12 +230,12 @@ bench-database: $(if $(BINARY),,build) ## CPU, WAL, disk and read times of a loc
 		COST_SHARDS=$(or $(SHARDS),24) $(GO) test -count 1 -parallel 3 -timeout 0 -run TestDatabaseCost
 
 .PHONY: bench-pipeline
-bench-pipeline: $(if $(BINARY),,build) ## cost in TimescaleDB and losses after kill -9, beside Mosquitto with Telegraf and the last release (TIMESCALE=directory of its PostgreSQL programs; DEVICES=10000 RATE=10000 DURATION=90s WINDOW=1m FAULTS=0 ONLY='telegraf|rows')
+bench-pipeline: $(if $(BINARY),,build) ## cost in TimescaleDB and losses after kill -9, beside Mosquitto with Telegraf and the last release (TIMESCALE=directory of its PostgreSQL programs; DEVICES=10000 RATE=10000 DURATION=90s WINDOW=1m VALUES=5 FAULTS=0 ONLY='telegraf|rows')
 	@test -n '$(TIMESCALE)' || { echo "TIMESCALE is not set" >&2; exit 2; }
 	@tools=$$(deploy/tools.sh mosquitto telegraf-pipeline) && before=$(or $(BEFORE),$$(bench/release.sh)) && before=$$(realpath "$$before") && \
 		cd bench/pipeline && PATH=$$tools:$$PATH PIPELINE_TIMESCALE='$(abspath $(TIMESCALE))' PIPELINE_BEFORE="$$before" \
 		PIPELINE_BINARY='$(abspath $(or $(BINARY),$(SLUICE)))' PIPELINE_DEVICES=$(or $(DEVICES),10000) PIPELINE_RATE=$(or $(RATE),10000) \
-		PIPELINE_DURATION=$(or $(DURATION),90s) PIPELINE_WINDOW=$(or $(WINDOW),1m) PIPELINE_FAULTS=$(or $(FAULTS),1) \
+		PIPELINE_DURATION=$(or $(DURATION),90s) PIPELINE_WINDOW=$(or $(WINDOW),1m) PIPELINE_VALUES=$(or $(VALUES),5) PIPELINE_FAULTS=$(or $(FAULTS),1) \
 		$(GO) test -count 1 -timeout 0 -v -run 'TestPipelines/($(ONLY))'
 
 .PHONY: bench-layout

@@ -125,7 +125,7 @@ test-timescale: ## all tests that use a native TimescaleDB; fails if one is skip
 	run() { $(GO) run ./deploy/test/timescale '$(abspath $(TIMESCALE))' $$tools/gotestsum --format testname --jsonfile $(TEST_LOGS)/$@-$$1.json -- \
 		-vet=off -parallel 4 -count 1 -timeout 60m -run "$$2" -skip TestWriterProcess $$3 && ! grep '"Action":"skip"' $(TEST_LOGS)/$@-$$1.json; }; status=0; \
 	run store . ./store/postgres || status=1; \
-	run e2e 'OneAnswer|RegroupingKeeps|TieredReadings.*Database|RollingUpgradeDrill/timescaledb' ./e2e || status=1; \
+	run e2e 'OneAnswer|^TestTable(Takes|Of|Window)|RegroupingKeeps|TieredReadings.*Database|RollingUpgradeDrill/timescaledb' ./e2e || status=1; \
 	run model 'TestSeeds|KnownFaults|MeetAtAChunk' ./e2e/model || status=1; \
 	exit $$status
 

@@ -3,8 +3,10 @@ package shard
 import (
 	"context"
 
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/tail"
 	"github.com/sluice-iot/sluice/store"
+	"github.com/sluice-iot/sluice/telemetry"
 )
 
 // feedReplica implements tail.Replica.
@@ -48,4 +50,12 @@ func (s *Shard) respondFeed(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	a, err := read(ctx, s, respond)
 	return a.Append(nil), err
+}
+
+// Machine returns the state of the local replica of a shard, or nil. Callers only read it.
+func (h *Host) Machine(id telemetry.ShardID) *machine.Machine {
+	if s, ok := h.Shard(id); ok {
+		return s.machine
+	}
+	return nil
 }

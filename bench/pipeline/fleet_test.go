@@ -25,6 +25,7 @@ const (
 type fleet struct {
 	devices int
 	rate    float64
+	extra   int // further readings
 	brokers []string
 }
 
@@ -47,7 +48,7 @@ func (f *fleet) run(ctx context.Context, duration time.Duration) ([]time.Duratio
 		due := start.Add(time.Duration(float64(n) / f.rate * float64(time.Second)))
 		time.Sleep(time.Until(due))
 		device := n % f.devices
-		all[device%len(all)].publish(ctx, newMessage(device, due))
+		all[device%len(all)].publish(ctx, newMessage(device, due, f.extra))
 	}
 	for _, c := range all {
 		close(c.queue)
@@ -70,12 +71,16 @@ type message struct {
 	payload []byte
 }
 
-func newMessage(device int, due time.Time) message {
-	const format = `{"device_id":%q,"timestamp":%q,"sensors":{"temperature":%.2f,"humidity":%.2f,"pressure":%.2f,"battery":%.1f},` +
+func newMessage(device int, due time.Time, extra int) message {
+	var further []byte
+	for i := range extra {
+		further = fmt.Appendf(further, `,"v%d":%.2f`, i, 100*rand.Float64())
+	}
+	const format = `{"device_id":%q,"timestamp":%q,"sensors":{"temperature":%.2f,"humidity":%.2f,"pressure":%.2f,"battery":%.1f%s},` +
 		`"metadata":{"firmware_version":"1.2.3","signal_strength":%d}}`
 	id := deviceID(device)
 	payload := fmt.Appendf(nil, format, id, due.UTC().Format("2006-01-02T15:04:05.000000Z"),
-		20+10*rand.Float64(), 40+20*rand.Float64(), 1000+20*rand.Float64(), 80+20*rand.Float64(), -80+rand.IntN(41))
+		20+10*rand.Float64(), 40+20*rand.Float64(), 1000+20*rand.Float64(), 80+20*rand.Float64(), further, -80+rand.IntN(41))
 	return message{due: due, topic: "devices/" + id + "/telemetry", payload: payload}
 }
 

@@ -66,6 +66,8 @@ func TestPipelines(t *testing.T) {
 		start func(*testing.T, *database) *pipeline
 	}{
 		{"telegraf", startPeer},
+		{"table-rows", sluice{binary: binary, declared: true, table: true}.start},
+		{"table-window", sluice{binary: binary, declared: true, table: true, window: window}.start},
 		{"rows-before", sluice{binary: before}.start},
 		{"rows-undeclared", sluice{binary: binary}.start},
 		{"rows-declared", sluice{binary: binary, declared: true}.start},
@@ -77,6 +79,7 @@ func TestPipelines(t *testing.T) {
 			db := startDatabase(t, programs)
 			p := system.start(t, db)
 			f := &fleet{devices: setting(t, "PIPELINE_DEVICES", strconv.Atoi), rate: float64(setting(t, "PIPELINE_RATE", strconv.Atoi)), brokers: p.brokers}
+			f.extra = setting(t, "PIPELINE_VALUES", strconv.Atoi) - 5
 			r := p.measure(t, db, f)
 			r.name = system.name
 			if setting(t, "PIPELINE_FAULTS", strconv.ParseBool) {

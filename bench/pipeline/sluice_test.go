@@ -8,6 +8,7 @@ import (
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/testing/testcluster"
+	"github.com/sluice-iot/sluice/internal/testing/testenv"
 )
 
 // sluice is a cluster of three nodes with the recommended latency budget.
@@ -15,21 +16,33 @@ type sluice struct {
 	binary   string
 	window   time.Duration
 	declared bool // signal_strength is declared with from_metadata
+	table    bool // the store is embedded, and the database has a wide table
 }
 
 func (s sluice) start(t *testing.T, db *database) *pipeline {
-	c := testcluster.StartWith(t, devcluster.Options{
-		Binary: s.binary, Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 24, Database: db.url, OwnSessions: true,
-		Environ: []string{"SLUICE_WAL_LATENCY_BUDGET=50ms", fmt.Sprint("SLUICE_STORE_BATCH_WINDOW=", s.window)},
-	})
+	options := devcluster.Options{
+		Binary: s.binary, Nodes: 3, Zones: []string{"a", "b", "c"}, Shards: 24, OwnSessions: true,
+		Environ: []string{"SLUICE_WAL_LATENCY_BUDGET=50ms"},
+	}
+	if !s.table {
+		options.Database = db.url
+		options.Environ = append(options.Environ, fmt.Sprint("SLUICE_STORE_BATCH_WINDOW=", s.window))
+	}
+	c := testcluster.StartWith(t, options)
 	first := c.Nodes()[0]
-	if s.declared {
+	apply := func(kind, name, spec string) {
 		client, err := first.Client()
 		must(t, err)
-		spec := []byte(`{"sensor": "signal_strength", "from_metadata": true}`)
-		setting := v1.Setting{SettingID: v1.SettingID{Kind: "sensor", Name: "signal"}, Spec: spec}
+		setting := v1.Setting{SettingID: v1.SettingID{Kind: kind, Name: name}, Spec: []byte(spec)}
 		_, err = client.Apply(t.Context(), v1.ApplyRequest{Settings: []v1.Setting{setting}})
 		must(t, err)
+	}
+	if s.declared {
+		apply("sensor", "signal", `{"sensor": "signal_strength", "from_metadata": true}`)
+	}
+	if s.table {
+		apply("table", "telemetry", fmt.Sprintf(`{"url": %q, "window": "%s", "columns": [{"attribute": "firmware_version"}]}`, db.url, s.window))
+		testenv.Eventually(t, "the table exists", func() bool { return db.number("select count(to_regclass('telemetry'))") == 1 })
 	}
 	crash := func() error {
 		if err := first.Kill(); err != nil {
@@ -47,6 +60,12 @@ func (s sluice) start(t *testing.T, db *database) *pipeline {
 		faults:    []fault{{"node", crash}},
 		exact:     true,
 		lag:       s.window,
+	}
+	if s.table {
+		p.messages = "telemetry"
+		p.fleetHour = "select avg(temperature) from telemetry where time > now() - interval '1 hour'"
+		p.compress = ""
+		p.aggregate = ""
 	}
 	for _, n := range c.Nodes() {
 		p.brokers = append(p.brokers, n.MQTT)

@@ -28,7 +28,7 @@ import (
 
 // asked are arguments with which each command asks the API for all that it can ask. A new command has its line here.
 var asked = map[string]string{
-	"settings kinds": "", "settings list": "", "settings export": "", "settings show": "rule r", "settings delete": "rule r", "notify show": "r", "peers show": "p",
+	"settings kinds": "", "settings list": "rule", "settings export": "rule", "settings show": "rule r", "settings delete": "rule r", "notify show": "r", "peers show": "p",
 	"apply": "-", "feed sink show": "-", "feed source show": "-", // the kinds decide: TestApplySettings in e2e
 	"trace":  "d",
 	"promql": "1",
@@ -46,7 +46,7 @@ var asked = map[string]string{
 	"model get": "m -o FILE.model", "model try": "m --device d", "model features": "--device d --features t",
 	"model train":         "-", // it needs a history, then does what add does
 	"mapping device-tags": "name",
-	"database draft-view": "v",
+	"database draft-view": "v", "database draft-table": "v",
 	"clients limit":       "c --messages 1",
 	"clients block":       "c",
 	"clients restraints":  "",

@@ -42,7 +42,7 @@ func (n *node) addAlarms() {
 		health.Coded(alarm.HistoryDiverged, n.host.Diverged),
 	)
 	n.alarms.Register(
-		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
+		n.feed.Alarms, n.connectors.Alarms, n.models.Alarms, n.tables.Alarms, n.host.SubscriberAlarmDetails, n.stores.alarms, n.sites.Alarms,
 		func() []alarm.Alarm { return alerts.RuleAlarms(n.host) }, n.backupAlarms, n.lostMessageAlarms, n.unreadAlarms,
 		health.Coded(alarm.RetainedFull, n.host.RetainedAlarms),
 		health.Coded(alarm.CleanupFailing, n.cleanup.Alarms),

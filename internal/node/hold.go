@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/hold"
 	holdstate "github.com/sluice-iot/sluice/internal/features/hold/state"
 	"github.com/sluice-iot/sluice/internal/features/retention"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
 	"github.com/sluice-iot/sluice/shard/device/session"
@@ -51,6 +52,9 @@ func (n *node) outsideSystems() (items []v1.HeldItem) {
 		for name := range documents[setting].Texts {
 			items = append(items, v1.HeldItem{Kind: kind, Name: name})
 		}
+	}
+	for name := range documents[tables.Kind].Texts {
+		items = append(items, v1.HeldItem{Kind: holdstate.KindSink, Name: tables.Kind + " " + name})
 	}
 	if n.alerts.Webhook() != nil {
 		items = append(items, v1.HeldItem{Kind: holdstate.KindReceiver, Name: "alerts.webhook"})

@@ -72,6 +72,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/sites"
 	"github.com/sluice-iot/sluice/internal/features/sites/analytics"
 	"github.com/sluice-iot/sluice/internal/features/sites/desired"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/internal/httpapi"
 	"github.com/sluice-iot/sluice/internal/lib/atrest"
 	"github.com/sluice-iot/sluice/internal/lib/clock"
@@ -165,6 +166,7 @@ type node struct {
 	feed         *feed.Service
 	connectors   *connectors.Manager // sinks and sources
 	models       *models.Manager
+	tables       *tables.Manager
 	sensors      *sensor.Registry
 	comparisons  *comparing.Service
 	sites        *sites.Service
@@ -270,6 +272,7 @@ func runOnce(ctx context.Context, logger *slog.Logger, version string, cfg Confi
 		n.runFitness,
 		n.serveCoAP,
 		n.runModels,
+		n.runTables,
 		n.runComparisons,
 	} {
 		stop, err := start(ctx)

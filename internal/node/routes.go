@@ -31,6 +31,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/retention/cleanup"
 	"github.com/sluice-iot/sluice/internal/features/shadows"
 	"github.com/sluice-iot/sluice/internal/features/sites"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/internal/features/tracing"
 	"github.com/sluice-iot/sluice/internal/httpapi"
 	"github.com/sluice-iot/sluice/internal/node/simhost"
@@ -43,6 +44,7 @@ func (n *node) newServer(guard httpapi.Guard) (*httpapi.Server, error) {
 	comparisons := n.openComparisons()
 	declared := s.kinds.DeclaredSettings(kinds.SettingServices{
 		Receivers: n.notifier, Connectors: sinks, Peers: comparisons, Jobs: n.jobs, Sites: n.sites,
+		Tables: &tables.Service{Documents: n.settings, Feed: n.feed},
 	})
 	api := simhost.API{
 		Config: n.serverConfig(),

@@ -25,6 +25,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 	"github.com/sluice-iot/sluice/internal/features/models"
 	"github.com/sluice-iot/sluice/internal/features/sites"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
@@ -35,6 +36,7 @@ import (
 func (n *node) openSettings() {
 	n.connectors = connectors.NewManager(n.logger, n.registry)
 	n.models = models.NewManager(n.logger, n.registry, n.keepModelFiles)
+	n.tables = tables.NewManager(n.logger, n.registry)
 	n.sites = sites.New(n.logger, n.registry)
 	n.restraints = restraint.New()
 	n.mapper = mapping.New(n.registry)
@@ -63,6 +65,7 @@ func (n *node) openSettings() {
 		UseDetection:       n.useDetection,
 		UseSensors:         n.sensors.Use,
 		UseRateLimits:      n.restraints.UseLimits,
+		UseTables:          n.tables.Use,
 		UseBlocks:          n.useBlocks,
 	})
 	n.settings = settings.New(n.logger, n.meta, n.operator().Decide, slices.Concat(kinds, n.firmwareSettings(), n.serviceDocuments())...)

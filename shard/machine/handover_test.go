@@ -17,6 +17,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
+	"github.com/sluice-iot/sluice/internal/features/components"
 )
 
 func TestEveryComponentFollowsItsDevices(t *testing.T) {
@@ -35,7 +36,7 @@ type pair struct {
 
 func newPair(t *testing.T, id telemetry.ShardID) *pair {
 	log := entries{}
-	cfg := Config{Shard: id, Detector: testDetector(), Log: log}
+	cfg := Config{Shard: id, Detector: testDetector(), Features: components.New, Log: log}
 	p := &pair{&rig{tb: t, Machine: New(cfg), seq: map[string]uint64{}, log: log}, New(cfg)}
 	p.both(FeatureEntry(FeatureLevel))
 	return p

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -52,4 +53,20 @@ func withTLSRemedy(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: give the server a certificate, and name its CA with sslrootcert= in the URL; or add sslmode=require or sslmode=disable to trust the network", err)
+}
+
+// Connect opens a single connection with the same reading of the URL as Open. It caches no statements, so it works after
+// changes of the schema.
+func Connect(ctx context.Context, url string) (*pgx.Conn, error) {
+	_, cc, err := Config{URL: url}.parse()
+	if err != nil {
+		return nil, err
+	}
+	cc.OnNotice = nil
+	cc.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec
+	conn, err := pgx.ConnectConfig(ctx, cc)
+	if err != nil {
+		return nil, withTLSRemedy(err)
+	}
+	return conn, nil
 }

@@ -72,10 +72,15 @@ func checkAcceptable(version string) error {
 	return nil
 }
 
+// IsTested reports whether a version of TimescaleDB has passed the tests of compressed batches.
+func IsTested(version string) bool {
+	return slices.ContainsFunc(testedVersions, func(tested string) bool { return isPatchOf(version, tested) })
+}
+
 // trusts reports whether a version may get compressed batches.
 func (db *DB) trusts(version string) bool {
 	checked := db.checkedVersion.Load()
-	return slices.ContainsFunc(testedVersions, func(tested string) bool { return isPatchOf(version, tested) }) ||
+	return IsTested(version) ||
 		checked != nil && isPatchOf(version, *checked) || version == db.cfg.AcceptedVersion && checkAcceptable(version) == nil
 }
 

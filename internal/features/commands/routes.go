@@ -103,7 +103,9 @@ func (s *routes) commandRoutes() {
 		OperationID: "command", Method: http.MethodGet, Path: one + "/{command}", Summary: "Get a command with its status and result",
 		Parameters: []*huma.Param{device, command, wait}, DefaultStatus: http.StatusOK,
 	}, func(ctx context.Context, p *httpapi.Params) (v1.Command, error) {
-		dev, id, wait := p.PathDevice(), parseCommandID(p, p.Path("command")), parseCommandWait(p)
+		dev := p.PathDevice()
+		id := parseCommandID(p, p.Path("command"))
+		wait := parseCommandWait(p)
 		if err := p.Err(); err != nil {
 			return v1.Command{}, err
 		}
@@ -311,7 +313,9 @@ func (s *routes) knownFleetCommand(ctx context.Context, id string, wait time.Dur
 }
 
 func (s *routes) cancelCommand(ctx context.Context, p *httpapi.Params) (v1.Command, error) {
-	dev, id, force := p.PathDevice(), parseCommandID(p, p.Path("command")), p.Boolean("force")
+	dev := p.PathDevice()
+	id := parseCommandID(p, p.Path("command"))
+	force := p.Boolean("force")
 	if err := p.Err(); err != nil {
 		return v1.Command{}, err
 	}

@@ -54,3 +54,6 @@ func ParseCursor(s string) (Cursor, error) {
 	}
 	return c, nil
 }
+
+// Index returns the log index up to which a shard is read, or 0 if the cursor does not list it.
+func (c Cursor) Index(id telemetry.ShardID) uint64 { return c.positions[id].Index }

@@ -43,9 +43,10 @@ type Query struct {
 type Page struct {
 	Records []store.Record
 	// Cursor is the position after Records. It can advance without records, and should then be committed too.
-	Cursor Cursor
-	Moved  bool // Cursor differs from that of the query, or from the committed position
-	More   bool // the end of the feed is not reached; the next records may still have to wait for a flush or for other shards
+	Cursor  Cursor
+	Moved   bool // Cursor differs from that of the query, or from the committed position
+	Crossed bool // a shard has passed a resize
+	More    bool // the end of the feed is not reached; the next records may still have to wait for a flush or for other shards
 }
 
 // Read returns the next records. A read that is waiting when ctx ends or a shard becomes unavailable returns an empty page.
@@ -144,6 +145,7 @@ func (r *reading) readShard(ctx context.Context, c Cluster, id telemetry.ShardID
 	if err == nil && a.AtSwitch {
 		if q.Cross, err = r.othersReached(ctx, id, a.Switches); q.Cross {
 			q.Position = a.Position
+			r.page.Crossed = true
 			a, err = r.ask(ctx, c, id, q)
 		}
 	}

@@ -223,7 +223,7 @@ func feedConsumerOf(c *Consumer, now time.Time) v1.FeedConsumer {
 	return out
 }
 
-// roleForConsumer reserves the consumers of sinks and models for admins.
+// roleForConsumer reserves the consumers of sinks, models and tables for admins.
 func roleForConsumer(r *http.Request) rbac.Role {
 	name, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, feedPath+"/"), "/")
 	if Managed(name) {

@@ -68,7 +68,9 @@ func parseForecastOptions(p *httpapi.Params) forecast.Options {
 }
 
 func (s *routes) getForecast(ctx context.Context, p *httpapi.Params) (v1.Forecast, error) {
-	device, sensor, options := p.PathDevice(), p.Query.Get("sensor"), parseForecastOptions(p)
+	device := p.PathDevice()
+	sensor := p.Query.Get("sensor")
+	options := parseForecastOptions(p)
 	end := p.Time("at", clock.Micros(time.Now())+readings.FutureMax)
 	if sensor == "" {
 		p.Problemf("sensor is required: GET /api/v1/devices/{id} lists the sensors under latest")

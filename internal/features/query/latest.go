@@ -140,7 +140,9 @@ func (l *latestRows) write(w io.Writer, unknown []string, next string) error {
 func pointOf(r *v1.Reading) store.Point {
 	key, value := telemetry.Key{Sensor: r.Sensor, Status: r.Status}, float64(r.Value)
 	if r.Text != nil {
-		key.IsText, key.Text, value = true, *r.Text, 1
+		key.IsText = true
+		key.Text = *r.Text
+		value = 1
 	}
 	return store.Point{Time: int64(r.Time), Sensor: key.String(), Value: value, Score: r.Score, Quality: r.Quality}
 }

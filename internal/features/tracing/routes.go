@@ -54,7 +54,10 @@ func (s *routes) traceRoutes() {
 			return v1.Trace{}, err
 		}
 		out, err := t.Trace(ctx, q)
-		out.Messages, out.Refusals, out.Nodes, out.Warnings = httpapi.NotNil(out.Messages), httpapi.NotNil(out.Refusals), httpapi.NotNil(out.Nodes), httpapi.NotNil(out.Warnings)
+		out.Messages = httpapi.NotNil(out.Messages)
+		out.Refusals = httpapi.NotNil(out.Refusals)
+		out.Nodes = httpapi.NotNil(out.Nodes)
+		out.Warnings = httpapi.NotNil(out.Warnings)
 		return out, err
 	})
 }

@@ -33,8 +33,8 @@ func (d *Draft) AddAttribute(key string) {
 	d.attributes[key] = true
 }
 
-// Columns returns the sensors and then the attributes, with distinct names that rarely need quotes.
-func (d *Draft) Columns() (columns []Column) {
+// Columns returns the sensors and then the attributes, with distinct names that rarely need quotes. None has a fixed name.
+func (d *Draft) Columns(fixed ...string) (columns []Column) {
 	for _, sensor := range slices.Sorted(maps.Keys(d.types)) {
 		columns = append(columns, Column{Sensor: sensor, Type: d.types[sensor]})
 	}
@@ -44,22 +44,28 @@ func (d *Draft) Columns() (columns []Column) {
 		}
 	}
 	taken := map[string]bool{"time": true, "device_id": true}
-	for _, word := range valueKeywords {
-		taken[word] = true
+	for _, name := range fixed {
+		taken[name] = true
 	}
 	for i := range columns {
 		c := &columns[i]
-		plain := plainName(c.Sensor + c.Attribute)
-		name := plain
-		for n := 2; taken[name]; n++ {
-			name = fmt.Sprint(plain, "_", n)
-		}
+		name := FreeName(c.Sensor+c.Attribute, taken)
 		taken[name] = true
 		if name != c.Sensor+c.Attribute {
 			c.Name = name
 		}
 	}
 	return columns
+}
+
+// FreeName returns a name for the column of a sensor or attribute that is not taken, and rarely needs quotes.
+func FreeName(source string, taken map[string]bool) string {
+	plain := plainName(source)
+	name := plain
+	for n := 2; taken[name] || slices.Contains(valueKeywords, name); n++ {
+		name = fmt.Sprint(plain, "_", n)
+	}
+	return name
 }
 
 // valueKeywords select something else than a column of that name, without an error, unless they are quoted.

@@ -84,29 +84,45 @@ func CheckName(name string) error {
 	return nil
 }
 
+// IsIdentifier reports whether PostgreSQL keeps a quoted name as it is.
+func IsIdentifier(name string) bool { return printable(name, identifierMax) }
+
 // Validate names the first invalid field.
 func (v View) Validate() error {
-	if len(v.Columns) > ColumnsMax {
-		return fmt.Errorf("there are %d columns, and at most %d are allowed", len(v.Columns), ColumnsMax)
-	}
-	names := map[string]bool{"time": true, "device_id": true}
-	for i, c := range v.Columns {
-		c = c.WithDefaults()
-		if err := c.validate(); err != nil {
-			return fmt.Errorf("columns.%d: %w", i, err)
-		}
-		if names[c.Name] {
-			return fmt.Errorf("columns.%d: the view already has a column %q: set another name", i, c.Name)
-		}
-		names[c.Name] = true
+	if err := CheckColumns(v.Columns, "time", "device_id"); err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(v.Columns, func(c Column) bool { return c.Sensor != "" }) {
 		return errors.New("columns needs at least one sensor")
 	}
-	if v.Devices == "" {
+	return CheckSelector(v.Devices)
+}
+
+// CheckColumns names the first column that is invalid, or has the name of another or of a fixed one.
+func CheckColumns(columns []Column, fixed ...string) error {
+	if len(columns) > ColumnsMax {
+		return fmt.Errorf("there are %d columns, and at most %d are allowed", len(columns), ColumnsMax)
+	}
+	names := slices.Clone(fixed)
+	for i, c := range columns {
+		c = c.WithDefaults()
+		if err := c.validate(); err != nil {
+			return fmt.Errorf("columns.%d: %w", i, err)
+		}
+		if slices.Contains(names, c.Name) {
+			return fmt.Errorf("columns.%d: the row already has a column %q: set another name", i, c.Name)
+		}
+		names = append(names, c.Name)
+	}
+	return nil
+}
+
+// CheckSelector validates the field devices.
+func CheckSelector(devices string) error {
+	if devices == "" {
 		return nil
 	}
-	if _, err := filter.ParseSelector(v.Devices); err != nil {
+	if _, err := filter.ParseSelector(devices); err != nil {
 		return fmt.Errorf("devices: %w", err)
 	}
 	return nil

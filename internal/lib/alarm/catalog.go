@@ -297,6 +297,14 @@ var catalog = []kind{
 		meaning: "Records were deleted, or taken by another client, before a source read them. The alarm clears after a day.",
 	},
 	{
+		code: TableFailing, severity: Warning, subject: "table/NAME", page: "guides/tables.md#monitoring",
+		meaning: "A wide table cannot be written. Its rows wait in the cluster.",
+	},
+	{
+		code: TableMisfits, severity: Warning, subject: "table/NAME", page: "guides/tables.md#untidy-devices",
+		meaning: "Within the last hour, a value did not fit its column, or a wide table refused a row.",
+	},
+	{
 		code: ModelFailing, severity: Warning, subject: "model/NAME", page: "guides/models.md#monitoring",
 		meaning: "A model keeps retrying.",
 	},

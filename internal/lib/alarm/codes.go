@@ -70,6 +70,8 @@ const (
 	ConnectorRecordsLost       Code = "connector_records_lost"
 	ModelFailing               Code = "model_failing"
 	ModelStale                 Code = "model_stale"
+	TableFailing               Code = "table_failing"
+	TableMisfits               Code = "table_misfits"
 	ValuesLost                 Code = "values_lost"
 	MergedSeries               Code = "merged_series"
 	RuleActionWithheld         Code = "rule_action_withheld"

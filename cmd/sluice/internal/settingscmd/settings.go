@@ -19,9 +19,9 @@ import (
 // SettingsCmd is the command "sluice settings".
 type SettingsCmd struct {
 	Kinds    kindsCmd    `cmd:"" role:"viewer" help:"List the kinds of settings, with their roles and secret fields."`
-	List     listCmd     `cmd:"" role:"viewer" help:"List the names of settings. Sinks and sources need the role admin."`
+	List     listCmd     `cmd:"" role:"viewer" help:"List the names of settings. Tables, sinks and sources need the role admin."`
 	Show     showCmd     `cmd:"" role:"viewer" help:"Print one setting as YAML."`
-	Export   exportCmd   `cmd:"" role:"viewer" help:"Write settings for sluice apply, without secrets. Sinks and sources need the role admin."`
+	Export   exportCmd   `cmd:"" role:"viewer" help:"Write settings for sluice apply, without secrets. Tables, sinks and sources need the role admin."`
 	Validate validateCmd `cmd:"" help:"Check the syntax and references of files, without a cluster or secrets."`
 	Delete   deleteCmd   `cmd:"" role:"operator" help:"Delete settings. Some kinds need the role admin."`
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/connectors"
 	"github.com/sluice-iot/sluice/internal/features/identity/people"
 	"github.com/sluice-iot/sluice/internal/features/peers"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/internal/lib/feature"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/shard/detection"
@@ -51,6 +52,7 @@ func newValidator(policies []string) kinds.Declared {
 	return kinds.OfflineSettings(group, documents, kinds.SettingServices{
 		Receivers:  notify.NewValidator(group, documents, keys),
 		Connectors: &connectors.Service{Settings: documents},
+		Tables:     &tables.Service{Documents: documents},
 		Peers:      &peers.Service{Deps: peers.Deps{Control: &detection.Control{Documents: documents}}},
 	})
 }

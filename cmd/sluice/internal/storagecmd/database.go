@@ -16,10 +16,11 @@ import (
 
 // DatabaseCmd is the command "sluice database".
 type DatabaseCmd struct {
-	Move      databaseMoveCmd      `cmd:"" role:"admin" help:"Move a running cluster from the embedded store to PostgreSQL or TimescaleDB."`
-	DraftView databaseDraftViewCmd `cmd:"" role:"viewer" help:"Print the setting of a wide SQL view for the stored sensors of some devices."`
-	Migrate   databaseMigrateCmd   `cmd:"" help:"Create or update the tables and TimescaleDB jobs as their owner; for use with store.manual_migrations."`
-	Check     databaseCheckCmd     `cmd:"" help:"Test a newer version of TimescaleDB in a scratch schema, and let the nodes write compressed batches to it."`
+	Move       databaseMoveCmd       `cmd:"" role:"admin" help:"Move a running cluster from the embedded store to PostgreSQL or TimescaleDB."`
+	DraftTable databaseDraftTableCmd `cmd:"" role:"viewer" help:"Print the setting of a wide table for the stored sensors of some devices."`
+	DraftView  databaseDraftViewCmd  `cmd:"" role:"viewer" help:"Print the setting of a wide SQL view for the stored sensors of some devices."`
+	Migrate    databaseMigrateCmd    `cmd:"" help:"Create or update the tables and TimescaleDB jobs as their owner; for use with store.manual_migrations."`
+	Check      databaseCheckCmd      `cmd:"" help:"Test a newer version of TimescaleDB in a scratch schema, and let the nodes write compressed batches to it."`
 }
 
 // ownerFlags select the database of a node, with the role that owns its tables.

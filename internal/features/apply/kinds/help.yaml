@@ -96,6 +96,12 @@ view:
     columns:
       - {sensor: temperature}
       - {attribute: site}
+table:
+  description: A table in PostgreSQL or TimescaleDB with a column for each sensor
+  guide: guides/tables.md
+  example: |
+    url: {env: TABLE_URL}
+    retention: 90d
 sink:
   description: Writes readings to Kafka or NATS
   guide: guides/connectors.md

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/identity/people"
 	"github.com/sluice-iot/sluice/internal/features/identity/provision"
 	"github.com/sluice-iot/sluice/internal/features/retention"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/internal/lib/secretbox"
 	"github.com/sluice-iot/sluice/shard/detection"
 	"github.com/sluice-iot/sluice/shard/device/health"
@@ -27,7 +28,7 @@ type SettingParts struct {
 	TemplateHasSecrets func(text string) bool
 
 	UseDeviceTags, UsePolicies, UseTemplates, UseRetention, UseRules, UseDetection, UseSensors func(texts map[string]string) error
-	UseRateLimits, UseBlocks                                                                   func(texts map[string]string) error
+	UseRateLimits, UseBlocks, UseTables                                                        func(texts map[string]string) error
 }
 
 const mappingsMax = 64
@@ -78,3 +79,5 @@ func (p *SettingParts) sensors() settings.Kind {
 }
 
 func (p *SettingParts) teams() settings.Kind { return p.People.Teams() }
+
+func (p *SettingParts) tables() settings.Kind { return tables.SettingsKind(p.Keys, p.UseTables) }

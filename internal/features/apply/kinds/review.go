@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/control/coordinator"
 	"github.com/sluice-iot/sluice/internal/features/apply"
 	"github.com/sluice-iot/sluice/internal/features/fleet"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/telemetry/mapping"
 )
@@ -137,6 +138,9 @@ func (r *reviewer) reviewLoss(ctx context.Context, c *apply.Change) {
 	case c.Kind == "sink":
 		n, err := r.undeliveredRecords(ctx, c.Name)
 		r.addDropped(c.SettingID, "records", n, err)
+	case c.Kind == tables.Kind && !r.offline():
+		n, err := r.services.Tables.Unwritten(ctx, c.Name)
+		r.addDropped(c.SettingID, "readings", int(n), err)
 	case c.Kind == "receiver":
 		n, err := r.undeliveredAlerts(ctx, c.Name)
 		r.addDropped(c.SettingID, "notifications", n, err)

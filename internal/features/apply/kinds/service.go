@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/features/mappings"
 	"github.com/sluice-iot/sluice/internal/features/peers"
 	"github.com/sluice-iot/sluice/internal/features/retention"
+	"github.com/sluice-iot/sluice/internal/features/tables"
 )
 
 // Service has the services that own the kinds of settings.
@@ -45,6 +46,7 @@ type SettingServices struct {
 	Receivers  *notify.Service
 	Connectors *connectors.Service
 	Peers      *peers.Service
+	Tables     *tables.Service
 	// Jobs and Sites may be nil.
 	Jobs  GroupJobs
 	Sites interface {

@@ -51,6 +51,7 @@ func settingKinds() []settingKind {
 		{documents: fixed(SecretFieldSettings), declare: Declared.secretFieldsKind},
 		{documents: (*SettingParts).teams, declare: Declared.teamKind},
 		{documents: fixed(views.SettingsKind), declare: Declared.viewKind},
+		{documents: (*SettingParts).tables, declare: Declared.tableKind},
 		connectorRow(v1.ConnectorSink),
 		connectorRow(v1.ConnectorSource),
 		{documents: fixed(dashboard.DashboardSettings), declare: Declared.dashboardKind},
