@@ -79,6 +79,8 @@ func testALimitedTokenDoesOnlyItsJob(t *testing.T) {
 	m.checkDailyWork()
 	m.checkProvisioning()
 	admin.run(0, "", "group remove north own-2")
+	m.expect(404, "GET /api/v1/devices/own-2", "")
+	admin.run(0, "", "group revoke-history north own-2")
 	m.expect(404, "GET /api/v1/devices/own-2/readings", "")
 	m.expect(200, "GET /api/v1/alerts/summary?rule=high", "", `"open":1`)
 	m.expect(200, "POST /api/v1/alerts/normal?rule=high", `{"all":true}`, `"alerts":1`)
@@ -135,8 +137,10 @@ func (m team) checkCursors() {
 		m.expect(200, "GET "+link.FindStringSubmatch(m.expect(200, "GET "+query, ""))[1], "", "own-")
 		query += "&where=id+like+%22zz*%22"
 		m.admin.run(0, "", "group add north zzmark")
+		m.admin.run(0, "", "group grant-history north zzmark")
 		_, page := requestAs(m.t, m.secret, "GET", m.node.URL()+query, "")
 		m.admin.run(0, "", "group remove north zzmark")
+		m.admin.run(0, "", "group revoke-history north zzmark")
 		m.expect(400, "GET "+link.FindStringSubmatch(page)[1], "", "outside the permitted groups")
 	}
 }

@@ -202,7 +202,7 @@ func TestTableTakesUntidyValues(t *testing.T) {
 			`|7|8|9|3|{"Motor.rpm": "stalled"}`)
 		r.awaitAlarm(`the value "stalled" of "Motor.rpm" on device p2 does not fit`)
 
-		r.publish(tableMessage("p1", at, `"Motor.rpm":1400,"late":1`), tableMessage("p1", time.Date(2400, 1, 1, 0, 0, 0, 0, time.UTC), `"late":2`))
+		r.publish(tableMessage("p1", at, `"Motor.rpm":1400,"late":1`), tableMessage("p1", at.AddDate(0, 2, 0), `"late":2`))
 		r.await("select motor_rpm, mode, late from "+table+" where device_id = 'p1' order by time", "1400|eco|1\n||2")
 
 		succeeds(r.t, r.via, "apply", "-f", writeTemporary(r.t, "kind: rule\nname: fast\nspec: {condition: late > 10}"))

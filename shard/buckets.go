@@ -8,6 +8,7 @@ const bucketQueriesSmall = 16
 // buckets answers rpc.StreamBuckets.
 func (q *streamQuery) buckets(ctx context.Context) error {
 	source := q.rows.ForBuckets()
+	q.viewer.LimitAggregates(source)
 	source.Admit = q.admit
 	memory := q.host.bucketMemory.Open()
 	defer memory.Close()

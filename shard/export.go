@@ -8,7 +8,7 @@ import (
 // exportShard implements export.Shard.
 type exportShard struct {
 	scan.Source
-	*machine.Machine
+	machine.Viewer
 }
 
 func (s exportShard) Select(ids []string, where string, now int64) ([]string, error) {

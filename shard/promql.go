@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
+	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/query/promql/pushdown"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -20,9 +21,9 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 		return q.admit(ctx, len(ids))
 	}
 	shard := pushdown.Shard{
-		Inventory: q.machine,
-		Past:      q.machine,
-		Source:    q.machine.ValidReadings(q.rows),
+		Inventory: q.viewer,
+		Past:      q.viewer,
+		Source:    q.machine.ValidReadings(q.viewer.Limit(q.rows)),
 	}
 	frames, err := q.host.promQL.Evaluate(ctx, shard, q.request, admit)
 	for i := 0; i < len(frames) && err == nil; i++ {
@@ -33,7 +34,7 @@ func (q *streamQuery) promQL(ctx context.Context) error {
 }
 
 // respondPromQL serves rpc.Series and rpc.Samples.
-func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {
+func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method byte, body []byte, viewer []string) ([]byte, error) {
 	s, ok := h.Shard(id)
 	if !ok {
 		return nil, &rpc.NotLeaderError{Shard: id}
@@ -54,32 +55,34 @@ func (h *Host) respondPromQL(ctx context.Context, id telemetry.ShardID, method b
 		}
 	}
 	if method == rpc.Samples {
-		return read(ctx, s, func() ([]byte, error) { return inTurn(func() ([]byte, error) { return s.readSamples(ctx, in.Rest()) }) })
+		return read(ctx, s, func() ([]byte, error) {
+			return inTurn(func() ([]byte, error) { return s.readSamples(ctx, in.Rest(), s.machine.For(viewer)) })
+		})
 	}
 	if err := s.Verify(); err != nil {
 		return nil, err
 	}
-	return inTurn(func() ([]byte, error) { return s.listSeries(ctx, in.Rest()) })
+	return inTurn(func() ([]byte, error) { return s.listSeries(ctx, in.Rest(), s.machine.For(viewer)) })
 }
 
-func (s *Shard) listSeries(ctx context.Context, body []byte) ([]byte, error) {
+func (s *Shard) listSeries(ctx context.Context, body []byte, viewer machine.Viewer) ([]byte, error) {
 	request, err := pushdown.DecodeListRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	source := s.machine.ValidReadings(s.rows)
-	page, err := pushdown.List(ctx, pushdown.Shard{Inventory: s.machine, Past: s.machine, Source: source}, request)
+	source := s.machine.ValidReadings(viewer.Limit(s.rows))
+	page, err := pushdown.List(ctx, pushdown.Shard{Inventory: viewer, Past: viewer, Source: source}, request)
 	if err != nil {
 		return nil, err
 	}
 	return page.Append(nil), nil
 }
 
-func (s *Shard) readSamples(ctx context.Context, body []byte) ([]byte, error) {
+func (s *Shard) readSamples(ctx context.Context, body []byte, viewer machine.Viewer) ([]byte, error) {
 	request, err := pushdown.DecodeSampleRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	page, err := pushdown.Read(ctx, s.machine.ValidReadings(s.rows), request)
+	page, err := pushdown.Read(ctx, s.machine.ValidReadings(viewer.Limit(s.rows)), request)
 	return pushdown.AppendSamples(nil, page), err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/shard/machine"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -19,6 +20,10 @@ import (
 // Respond responds to a request of another node (or of this one). It may wait for
 // the store and for a quorum, so it runs on a goroutine of its own.
 func (h *Host) Respond(ctx context.Context, group uint32, request []byte) []byte {
+	request, viewer := rpc.ReadLimit(request)
+	if membership.Viewer(ctx) != nil { // the shard's own requests to earlier shards have no limit, because it applies the periods
+		ctx = membership.WithViewer(ctx, nil)
+	}
 	if len(request) == 0 {
 		return rpc.AppendResponse(nil, nil, errors.New("empty request"))
 	}
@@ -26,11 +31,11 @@ func (h *Host) Respond(ctx context.Context, group uint32, request []byte) []byte
 		return out
 	}
 	h.metrics.applied.reads.Add(1)
-	out, err := h.respond(ctx, group, request[0], request[1:])
+	out, err := h.respond(ctx, group, request[0], request[1:], viewer)
 	return rpc.AppendResponse(nil, out, err)
 }
 
-func (h *Host) respond(ctx context.Context, group uint32, method byte, body []byte) ([]byte, error) {
+func (h *Host) respond(ctx context.Context, group uint32, method byte, body []byte, viewer []string) ([]byte, error) {
 	switch method {
 	case rpc.Status, rpc.Digests:
 		var out []rpc.ReplicaStatus
@@ -46,13 +51,13 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 	case rpc.Diverged:
 		return nil, h.stopDiverged(rpc.ShardOfGroup(group), uint32(wire.NewReader(body).Uint()))
 	case rpc.QueryAll:
-		return h.queryAll(body)
+		return h.queryAll(body, viewer)
 	case rpc.Locate:
 		return h.locate(body)
 	case rpc.OpenStream, rpc.PollStream, rpc.CancelStream:
-		return h.respondStream(ctx, rpc.ShardOfGroup(group), method, body)
+		return h.respondStream(ctx, rpc.ShardOfGroup(group), method, body, viewer)
 	case rpc.Series, rpc.Samples:
-		return h.respondPromQL(ctx, rpc.ShardOfGroup(group), method, body)
+		return h.respondPromQL(ctx, rpc.ShardOfGroup(group), method, body, viewer)
 	}
 	s, ok := h.Shard(rpc.ShardOfGroup(group))
 	if !ok {
@@ -69,10 +74,10 @@ func (h *Host) respond(ctx context.Context, group uint32, method byte, body []by
 		}
 		return nil, r.Err()
 	}
-	return s.respond(ctx, method, body)
+	return s.respond(ctx, method, body, viewer)
 }
 
-func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, error) {
+func (s *Shard) respond(ctx context.Context, method byte, body []byte, viewer []string) ([]byte, error) {
 	switch method {
 	case rpc.Query, rpc.Peek:
 		if len(body) == 0 {
@@ -88,18 +93,26 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 		if s.awaitsHold(device.Kind(body[0])) {
 			return nil, s.notLeader()
 		}
-		return s.query(device.Kind(body[0]), body[1:])
+		return s.query(device.Kind(body[0]), body[1:], viewer)
 	case rpc.Readings:
 		q, err := rpc.DecodeQuery(body)
 		if err != nil {
 			return nil, err
 		}
-		points, err := s.Readings(ctx, q)
+		periods, err := s.periods(q.Device, viewer)
+		if err != nil {
+			return nil, err
+		}
+		points, err := membership.Readings(ctx, q, periods, s.Readings)
 		return rpc.AppendPoints(nil, points), err
 	case rpc.Buckets:
 		q, err := rpc.DecodeAggregate(body)
 		if err != nil {
 			return nil, err
+		}
+		periods, err := s.periods(q.Device, viewer)
+		if q.From = max(q.From, periods.Current()); err != nil || periods != nil && q.From >= q.To { // forecasts need only the current period
+			return rpc.AppendBuckets(nil, nil), err
 		}
 		buckets, err := s.Buckets(ctx, q)
 		return rpc.AppendBuckets(nil, buckets), err
@@ -143,9 +156,18 @@ func (s *Shard) respond(ctx context.Context, method byte, body []byte) ([]byte, 
 	return nil, fmt.Errorf("method %q: %w", method, rpc.ErrVersion)
 }
 
+// periods returns the periods of a device in some groups, including the changes that were acknowledged before the call.
+func (s *Shard) periods(id string, viewer []string) (membership.Periods, error) {
+	if viewer == nil {
+		return nil, nil
+	}
+	err := s.Verify()
+	return s.machine.For(viewer).Periods(id), err
+}
+
 // query asks a component of this replica.
-func (s *Shard) query(kind device.Kind, request []byte) ([]byte, error) {
-	out, err := s.machine.Query(kind, request)
+func (s *Shard) query(kind device.Kind, request []byte, viewer []string) ([]byte, error) {
+	out, err := s.machine.For(viewer).Query(kind, request)
 	if errors.As(err, new(*machine.KindError)) {
 		return nil, fmt.Errorf("%w: %w", err, rpc.ErrVersion)
 	}
@@ -158,17 +180,17 @@ func (h *Host) Replica(id telemetry.ShardID, kind device.Kind, request []byte) (
 	if !ok {
 		return nil, fmt.Errorf("replica of shard %d: %w", id, device.ErrNotFound)
 	}
-	return s.query(kind, request)
+	return s.query(kind, request, nil)
 }
 
 // queryAll asks a component of every shard that this node provably leads.
-func (h *Host) queryAll(body []byte) ([]byte, error) {
+func (h *Host) queryAll(body []byte, viewer []string) ([]byte, error) {
 	if len(body) == 0 {
 		return nil, errors.New("request specifies no component")
 	}
 	var b []byte
 	for _, s := range h.led() {
-		out, err := s.query(device.Kind(body[0]), body[1:])
+		out, err := s.query(device.Kind(body[0]), body[1:], viewer)
 		if err != nil {
 			return nil, err
 		}

@@ -18,7 +18,7 @@ import (
 // Stream is a request that a feature answers with frames, after the shard has proved its leadership.
 type Stream struct {
 	Request []byte
-	Machine *machine.Machine
+	Machine machine.Viewer // the caller applies it to Rows
 	Rows    *query.Reader
 	// Write sends a frame, and may wait for the client.
 	Write func(frame []byte) error
@@ -33,6 +33,7 @@ type streamQuery struct {
 	request []byte
 	out     *stream.Writer
 	turn    queryTurn
+	viewer  machine.Viewer
 }
 
 // run is called after the proof of leadership.
@@ -40,9 +41,9 @@ func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 	ctx = rangecache.BeforeRequest(ctx, func(ctx context.Context) error { return q.turn.enterTier(ctx, q.host.tierQueries) })
 	switch kind {
 	case rpc.StreamAttributes:
-		return export.ServeNames(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
+		return export.ServeNames(ctx, exportShard{q.viewer.Limit(q.rows), q.viewer}, q.request, q.out.Write)
 	case rpc.StreamExport:
-		return export.Serve(ctx, exportShard{q.rows, q.machine}, q.request, q.out.Write)
+		return export.Serve(ctx, exportShard{q.viewer.Limit(q.rows), q.viewer}, q.request, q.out.Write)
 	case rpc.StreamBuckets:
 		return q.buckets(ctx)
 	case rpc.StreamScan:
@@ -54,10 +55,10 @@ func (q *streamQuery) run(ctx context.Context, kind rpc.StreamKind) error {
 	if serve == nil {
 		return fmt.Errorf("stream %q: %w", kind, rpc.ErrVersion)
 	}
-	return serve(ctx, Stream{Request: q.request, Machine: q.machine, Rows: q.rows, Write: q.out.Write, Admit: q.admit})
+	return serve(ctx, Stream{Request: q.request, Machine: q.viewer, Rows: q.rows, Write: q.out.Write, Admit: q.admit})
 }
 
-func (h *Host) respondStream(ctx context.Context, id telemetry.ShardID, method byte, body []byte) ([]byte, error) {
+func (h *Host) respondStream(ctx context.Context, id telemetry.ShardID, method byte, body []byte, viewer []string) ([]byte, error) {
 	in := wire.NewReader(body)
 	switch method {
 	case rpc.PollStream:
@@ -72,7 +73,7 @@ func (h *Host) respondStream(ctx context.Context, id telemetry.ShardID, method b
 	}
 	kind, request := rpc.StreamKind(in.Byte()), append([]byte(nil), in.Rest()...)
 	return h.streams.Open(ctx, func(ctx context.Context, out *stream.Writer) error {
-		q := &streamQuery{Shard: s, host: h, request: request, out: out}
+		q := &streamQuery{Shard: s, host: h, request: request, out: out, viewer: s.machine.For(viewer)}
 		_, err := read(ctx, s, func() (none struct{}, err error) {
 			if !out.Restart() {
 				return none, store.ErrUnclaimed

@@ -24,6 +24,16 @@ func (c *Client) AddToGroup(ctx context.Context, group string, devices ...string
 	return c.changeFleet(ctx, "/api/v1/groups/"+url.PathEscape(group)+"/add", devices, func(ids []string) any { return v1.MembersRequest{Devices: ids} })
 }
 
+// GrantHistory lets the tokens of a group read the data that some members had before they joined it.
+func (c *Client) GrantHistory(ctx context.Context, group string, devices ...string) (v1.FleetChange, error) {
+	return c.changeFleet(ctx, "/api/v1/groups/"+url.PathEscape(group)+"/grant-history", devices, func(ids []string) any { return v1.MembersRequest{Devices: ids} })
+}
+
+// RevokeHistory ends the access of the tokens of a group to the periods of some devices that have left it.
+func (c *Client) RevokeHistory(ctx context.Context, group string, devices ...string) (v1.FleetChange, error) {
+	return c.changeFleet(ctx, "/api/v1/groups/"+url.PathEscape(group)+"/revoke-history", devices, func(ids []string) any { return v1.MembersRequest{Devices: ids} })
+}
+
 // RemoveFromGroup takes them out.
 func (c *Client) RemoveFromGroup(ctx context.Context, group string, devices ...string) (v1.FleetChange, error) {
 	return c.changeFleet(ctx, "/api/v1/groups/"+url.PathEscape(group)+"/remove", devices, func(ids []string) any { return v1.MembersRequest{Devices: ids} })

@@ -41,7 +41,7 @@ func (s sluice) start(t *testing.T, db *database) *pipeline {
 		apply("sensor", "signal", `{"sensor": "signal_strength", "from_metadata": true}`)
 	}
 	if s.table {
-		apply("table", "telemetry", fmt.Sprintf(`{"url": %q, "window": "%s", "columns": [{"attribute": "firmware_version"}]}`, db.url, s.window))
+		apply("table", "telemetry", fmt.Sprintf(`{"url": {"value": %q}, "window": "%s", "columns": [{"attribute": "firmware_version"}]}`, db.url, s.window))
 		testenv.Eventually(t, "the table exists", func() bool { return db.number("select count(to_regclass('telemetry'))") == 1 })
 	}
 	crash := func() error {

@@ -63,6 +63,7 @@ var asked = map[string]string{
 	"dashboard delete":    "d",
 	"top":                 "--count 1",
 	"device health":       "", "device suspend": "d", "device retire": "d", "device activate": "d", "group list": "", "group show": "g", "group add": "g d", "group remove": "g d",
+	"group grant-history": "g d", "group revoke-history": "g d",
 	"rule list": "", "rule show": "r", "rule set": "r t>1", "rule delete": "r", "rule test": "t>1",
 	"alert list": "", "alert show": "1", "alert summary": "", "alert ack": "1",
 	"device import": "-", // it needs a CSV file, then does what register does

@@ -91,6 +91,7 @@ var needed = map[rbac.Role]string{
 		GET /api/v1/claims, POST /api/v1/claims, DELETE /api/v1/claims/{name},
 		POST /api/v1/nodes/{id}/drain, DELETE /api/v1/nodes/{id}/drain`,
 	rbac.Admin: `GET /api/v1/retained, GET /retainedMessage/{topic},
+		POST /api/v1/groups/{name}/grant-history, POST /api/v1/groups/{name}/revoke-history,
 		POST /api/v1/nodes/{id}/evict, PUT /api/v1/cluster/replicas, POST /api/v1/cluster/init, POST /api/v1/shards/{id}/accept-loss,
 		GET /api/v1/security/lockouts, POST /api/v1/security/close, POST /api/v1/security/open,
 		GET /api/v1/messages, POST /api/v1/messages,

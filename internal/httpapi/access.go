@@ -22,6 +22,8 @@ type Access struct {
 	Confine func(*GroupScope, *http.Request) error
 	// Managed requires rbac.Scope.Manage of callers with groups, and limits them to those groups.
 	Managed bool
+	// History also admits the devices that have left the groups. The route must return only data of their periods.
+	History bool
 
 	public bool
 }
@@ -32,6 +34,11 @@ var Public = Access{Confine: WithoutDevices, public: true}
 // Reading is the access of a route that reads the data of devices.
 func Reading(confine func(*GroupScope, *http.Request) error) Access {
 	return Access{Action: rbac.PermitRead, Confine: confine}
+}
+
+// ReadingHistory is Reading with Access.History.
+func ReadingHistory(confine func(*GroupScope, *http.Request) error) Access {
+	return Access{Action: rbac.PermitRead, Confine: confine, History: true}
 }
 
 // Managing is the access of a route that only rbac.Scope.Manage opens. No token can list its action.

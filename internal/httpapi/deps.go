@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -27,4 +28,8 @@ type Cluster interface {
 	Await(ctx context.Context, device string, writes []telemetry.Write) error
 	// GroupsOf returns the current attribute telemetry.FleetGroup of those devices that exist.
 	GroupsOf(ctx context.Context, devices []string) (map[string]string, error)
+	// WithViewer returns a context in which queries read only the periods in which devices belonged to some groups.
+	WithViewer(ctx context.Context, groups []string) context.Context
+	// PeriodsOf returns these periods for the devices whose membership has dates.
+	PeriodsOf(ctx context.Context, devices, groups []string) (map[string]membership.Periods, error)
 }

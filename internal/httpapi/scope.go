@@ -16,6 +16,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/auth/httpauth"
 	"github.com/sluice-iot/sluice/internal/lib/redact"
 	"github.com/sluice-iot/sluice/shard/device/filter"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -60,7 +61,8 @@ func (s *Server) confining(r *http.Request, pattern string, next http.Handler) h
 			groups.Names = g.Scope(r).Manage
 		}
 		infoOf(r.Context()).groups = groups
-		r = r.Clone(r.Context())
+		groups.former = s.access[pattern].History
+		r = r.Clone(s.deps.Cluster.WithViewer(r.Context(), groups.Names))
 		if err := groups.confine(r, s.access[pattern]); err != nil {
 			s.Fail(w, r, err)
 			return
@@ -79,6 +81,7 @@ type GroupScope struct {
 	Members   map[string]bool // of the devices that were looked up
 	memos     map[reflect.Type]any
 	others    map[string]bool // those of them that exist outside the groups
+	former    bool            // former members count as members; see Access.History
 }
 
 func GroupScopeOf(ctx context.Context) *GroupScope { return infoOf(ctx).groups }
@@ -133,8 +136,31 @@ func (g *GroupScope) FirstOutsider(ctx context.Context, devices []string) (int, 
 				g.others[strings.Clone(id)] = true
 			}
 		}
+		if err := g.admitFormer(ctx, ids); err != nil {
+			return 0, err
+		}
 	}
 	return slices.IndexFunc(devices, func(id string) bool { return !g.Members[id] }), nil
+}
+
+func (g *GroupScope) admitFormer(ctx context.Context, ids []string) error {
+	if !g.former {
+		return nil
+	}
+	dated, err := g.Periods(ctx, slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return g.Members[id] })...)
+	for id, periods := range dated {
+		g.Members[id] = len(periods) > 0
+	}
+	return err
+}
+
+// Periods returns the periods that the caller may read, for the devices whose membership has dates. Queries of readings, attributes
+// and alerts apply them by themselves. g may be nil.
+func (g *GroupScope) Periods(ctx context.Context, devices ...string) (map[string]membership.Periods, error) {
+	if g == nil || len(devices) == 0 {
+		return nil, nil
+	}
+	return g.server.deps.Cluster.PeriodsOf(ctx, devices, g.Names)
 }
 
 // Require answers alike for devices that do not exist and for those of others.

@@ -13,18 +13,21 @@ import (
 )
 
 // Catalog describes the shard's devices to package aggregate.
-func (m *Machine) Catalog() aggregate.Devices { return deviceCatalog{m} }
+func (m *Machine) Catalog() aggregate.Devices { return deviceCatalog{m: m} }
 
 // AggregateShard describes the shard to package aggregate, with its readings from a source.
 func (m *Machine) AggregateShard(source scan.Source) *aggregate.Shard {
-	catalog := deviceCatalog{m}
+	catalog := deviceCatalog{m: m}
 	return &aggregate.Shard{Devices: catalog, Past: catalog, Retirements: catalog, Source: source}
 }
 
-type deviceCatalog struct{ m *Machine }
+type deviceCatalog struct {
+	m      *Machine
+	viewer []string // see Viewer
+}
 
 func (c deviceCatalog) Select(_ context.Context, s aggregate.Selection, after string, limit int) ([]string, error) {
-	q := DeviceQuery{IDs: s.IDs, Where: s.Where, Now: s.Now, After: after}
+	q := DeviceQuery{IDs: s.IDs, Where: s.Where, Now: s.Now, After: after, viewer: c.viewer, former: true}
 	if s.IDs != nil || limit == math.MaxInt {
 		return c.m.SelectDevices(q)
 	}
@@ -94,8 +97,9 @@ func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, hist
 	}
 	values := make([]string, len(names))
 	return c.each(ctx, ids, func(i int, dev uint32, known bool) (work int) {
+		x := subject{s: c.m.state, id: ids[i], dev: dev, viewer: c.viewer, former: true}
 		if known && history {
-			for from := range c.m.attributes.History(dev, names, values) {
+			for from := range x.history(names, values) {
 				visit(i, from, values)
 				work += len(names)
 			}
@@ -103,11 +107,13 @@ func (c deviceCatalog) Attributes(ctx context.Context, ids, names []string, hist
 		}
 		clear(values)
 		for n := 0; known && n < len(names); n++ {
-			values[n], _ = c.m.attributes.Value(dev, names[n])
+			values[n], _ = x.Attribute(names[n])
 		}
 		if !known && c.m.departed.Of(ids[i]) != nil {
 			for n, name := range names {
-				values[n], _ = c.m.departed.Of(ids[i]).Attribute(name)
+				if isFleet(name) || x.periods().Contains(math.MinInt64) { // its attributes have no times
+					values[n], _ = c.m.departed.Of(ids[i]).Attribute(name)
+				}
 			}
 		}
 		visit(i, math.MinInt64, values)

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/health"
 	"github.com/sluice-iot/sluice/shard/device/keeping"
 	"github.com/sluice-iot/sluice/shard/device/lifecycle"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/shard/device/quarantine"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/shard/device/sensor"
@@ -48,6 +49,7 @@ type state struct {
 	grace       *keeping.Grace
 	features    extension.Features
 	departed    *departed.State
+	memberships *membership.State
 
 	siteRevision uint64 // see SiteRevisionQuery; not replicated
 	reclaim      reclaim
@@ -72,6 +74,7 @@ func newState(cfg *Config) *state {
 	s.grace = keeping.NewGrace()
 	s.departed = departed.New()
 	s.attributes.OnRegroup = s.regrouped
+	s.newMemberships()
 	s.newSensors()
 	s.pending.retain = cfg.Retain
 	s.feed = feed.New()
@@ -102,6 +105,7 @@ func newState(cfg *Config) *state {
 		{Kind: readings.BridgedKind, Name: "bridged topics", Version: 1, State: s.readings.Bridged},
 		{Kind: meaningsKind, Name: "meanings", Version: 1, State: meanings{s}},
 		{Kind: departed.Kind, Name: "deleted devices", Version: 1, State: s.departed},
+		{Kind: membership.Kind, Name: "memberships", Version: 1, State: s.memberships},
 	}, s.features.Components()...))
 	return s
 }

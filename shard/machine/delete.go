@@ -111,6 +111,7 @@ func (s *state) forget(at device.At, id string, data bool) {
 	if dev, ok := s.devices.Find(id); ok {
 		if groups, _ := s.attributes.Value(dev, telemetry.FleetGroup); !data {
 			s.regrouped(at, dev, groups, "")
+			s.changeMembership(at, s.devices.Devices.Peek(dev).ID, groups, "", 0)
 			s.depart(at, dev)
 		}
 		s.devices.Remove(dev)

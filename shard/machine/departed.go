@@ -109,7 +109,7 @@ func (c deviceCatalog) Moved(ctx context.Context, s aggregate.Selection, by []st
 			}
 			work += 16
 			x := &subject{s: c.m.state, id: c.m.devices.Devices.Peek(dev).ID, dev: dev}
-			if _, named := slices.BinarySearch(s.IDs, x.id); !named && s.IDs != nil {
+			if _, named := slices.BinarySearch(s.IDs, x.id); !named && s.IDs != nil || c.m.memberships.Of(x.id, c.viewer) != nil {
 				continue
 			}
 			moves := c.m.attributes.Moves(dev, names, from)

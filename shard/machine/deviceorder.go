@@ -76,7 +76,7 @@ func (d devices) sorted(lock sync.Locker, q *DeviceQuery, sel *selection) (out [
 	if err != nil || q.Limit < 1 {
 		return nil, err
 	}
-	x := &subject{s: d.state}
+	x := sel.subject(d.state)
 	first := smallest{after: q.AfterPosition, n: q.Limit}
 	d.scan(lock, sel, func(string) bool { return true }, func(id string) {
 		x.find(id)

@@ -98,6 +98,10 @@ type DeviceQuery struct {
 	WithDeleted bool `json:",omitempty"`
 	// Deleted asks for those that were deleted with their data: the response is a list of [telemetry.Deletion].
 	Deleted bool `json:",omitempty"`
+
+	// A Viewer sets these; see subject.
+	viewer []string
+	former bool
 }
 
 // Tell says what is wanted of a device, beside when it was seen.
@@ -133,10 +137,14 @@ func (d devices) Restore(version uint64, r device.Reader) error {
 
 // Query implements device.Component: the request is a [DeviceQuery] as JSON, the response a list of devices. fleet.go has the others.
 func (d devices) Query(lock sync.Locker, request []byte) ([]byte, error) {
+	return d.query(lock, request, nil)
+}
+
+func (d devices) query(lock sync.Locker, request []byte, viewer []string) ([]byte, error) {
 	if len(request) > 0 && request[0] != '{' {
 		return d.queryFleet(lock, request)
 	}
-	var q DeviceQuery
+	q := DeviceQuery{viewer: viewer}
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, fmt.Errorf("decode device query: %w", err)
 	}
@@ -196,7 +204,7 @@ func (d devices) list(lock sync.Locker, q *DeviceQuery, sel *selection) (out []D
 }
 
 func (d devices) appendSelected(out []Device, lock sync.Locker, ids []string, q *DeviceQuery, sel *selection) []Device {
-	x := &subject{s: d.state}
+	x := sel.subject(d.state)
 	for part := range slices.Chunk(ids, devicesAtOnce) {
 		lock.Lock()
 		for _, id := range part {
@@ -221,7 +229,7 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	}
 	out.FirstSeen, out.LastSeen = x.Seen()
 	if tell != TellLatest {
-		out.Attributes = d.attributes.Of(dev)
+		out.Attributes = x.attributes()
 	}
 	if tell == TellAttributes || tell == TellGroups {
 		return out
@@ -236,6 +244,10 @@ func (d devices) describe(x *subject, q *DeviceQuery) Device {
 	}
 	slices.SortFunc(out.Latest, func(a, b Latest) int { return strings.Compare(a.Sensor, b.Sensor) })
 	d.addStates(&out, dev, q.Now)
+	if periods := x.periods(); periods != nil {
+		out.Latest = slices.DeleteFunc(out.Latest, func(l Latest) bool { return !periods.Contains(l.Time) })
+		out.States = slices.DeleteFunc(out.States, func(s State) bool { return !periods.Contains(s.Time) })
+	}
 	if tell == TellAll {
 		out.Open, out.MaintenanceUntil = x.open(), d.anomalies.MaintenanceUntil(dev)
 		out.Imported, out.Monitored = d.anomalies.Imported(dev), d.anomalies.Edge.Period(dev)

@@ -44,3 +44,6 @@ func (m *Machine) convertEarlierState(next uint32) {
 func (s *state) raiseForResize() { s.raise(feature.Operations) }
 
 func replaysWithoutSpareSeries(level uint32) bool { return level < feature.Version14 }
+
+// replaysWithoutMemberships: changes of groups have no dates.
+func replaysWithoutMemberships(level uint32) bool { return level < feature.Version14 }

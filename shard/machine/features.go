@@ -16,7 +16,7 @@ var snapshotOrder = []string{
 	"devices", "attributes", "anomalies", "readings", "quarantine", "sessions", "credentials", "audit", "jobs", "job catalog",
 	"commands", "shadows", "rollouts", "hawkbit", "lifecycle", "health", "rules", "inputs of rules", "alert log", "handover",
 	"timelines", "states", "range deletions", "feed", "edge alerts", "memory budget", "full names", "tier", "former groups",
-	"membership claims", "sensors", "bridged topics", "meanings", "deleted devices", "hold",
+	"membership claims", "sensors", "bridged topics", "meanings", "deleted devices", "hold", "memberships",
 }
 
 func inSnapshotOrder(list []extension.Component) []extension.Component {

@@ -19,7 +19,7 @@ func (m *Machine) SelectDevices(q DeviceQuery) (ids []string, err error) {
 	if len(q.IDs) == 0 {
 		d.scan(&m.mu, &sel, func(id string) bool { return id > q.After }, func(id string) { ids = append(ids, id) }, func() {})
 	}
-	x := &subject{s: d.state}
+	x := sel.subject(d.state)
 	for part := range slices.Chunk(q.IDs, devicesAtOnce) {
 		m.mu.Lock()
 		for _, id := range part {

@@ -18,6 +18,13 @@ type selection struct {
 	search     filter.Search
 	lag        int64 // see DeviceQuery.Lag
 	registered bool  // also those that have nothing but credentials
+	viewer     []string
+	former     bool
+}
+
+// subject returns a device without an ID, as the selection sees it.
+func (sel *selection) subject(s *state) *subject {
+	return &subject{s: s, viewer: sel.viewer, former: sel.former}
 }
 
 func (q *DeviceQuery) selection() (sel selection, err error) {
@@ -28,6 +35,8 @@ func (q *DeviceQuery) selection() (sel selection, err error) {
 	}
 	sel.registered = q.Registered || sel.where != nil && sel.where.UsesState()
 	sel.lag = q.Lag
+	sel.viewer = q.viewer
+	sel.former = q.former
 	if q.Silent || q.WithoutLogins || len(q.Without) > 0 {
 		sel.query = q
 	}
@@ -51,7 +60,11 @@ func (q *DeviceQuery) omits(x *subject) bool {
 // found reports whether each word is in the id or in the value of an attribute.
 func (x *subject) found(s filter.Search) bool {
 	words := s.In(x.id)
-	if words != s.All() && x.dev != device.None {
+	if x.periods() != nil {
+		for _, a := range x.attributes() {
+			words |= s.In(a.Value)
+		}
+	} else if words != s.All() && x.dev != device.None {
 		x.s.attributes.Each(x.dev, func(_ uint32, value string, _ int64) { words |= s.In(value) })
 	}
 	return words == s.All()
@@ -66,7 +79,7 @@ const scanAhead = 16
 // scan visits the selected devices whose ids are wanted, in no order, and calls between without the lock after every few. One
 // that sends its first message meanwhile may come twice.
 func (d devices) scan(lock sync.Locker, sel *selection, wanted func(id string) bool, visit func(id string), between func()) {
-	x := &subject{s: d.state}
+	x := sel.subject(d.state)
 	for row, more := uint32(0), sel.registered; more; row += devicesAtOnce { // first, because devices move from here into the registry
 		lock.Lock()
 		more = d.credentials.Scan(row, devicesAtOnce, func(id string) {

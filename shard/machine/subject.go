@@ -1,6 +1,9 @@
 package machine
 
 import (
+	"math"
+	"slices"
+
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/credentials"
 	"github.com/sluice-iot/sluice/shard/device/filter"
@@ -14,6 +17,9 @@ type subject struct {
 	s   *state
 	id  string
 	dev uint32 // device.None: it has nothing but credentials
+	// viewer has the groups of a Viewer. With former, a device that has left them appears as their member.
+	viewer []string
+	former bool
 }
 
 // find makes x the device with an id, and reports whether the shard knows it.
@@ -35,6 +41,9 @@ func (x *subject) Seen() (first, last int64) {
 		return 0, 0
 	}
 	d := x.s.devices.Devices.Peek(x.dev)
+	if periods := x.periods(); x.former && len(periods) > 0 {
+		return d.FirstSeen, min(d.LastSeen, periods[len(periods)-1].To)
+	}
 	return d.FirstSeen, d.LastSeen
 }
 
@@ -43,6 +52,9 @@ func (x *subject) Attribute(key string) (string, bool) {
 	if x.dev == device.None {
 		return "", false
 	}
+	if periods := x.periods(); periods != nil {
+		return x.datedAttribute(key, periods)
+	}
 	return x.s.attributes.Value(x.dev, key)
 }
 
@@ -50,7 +62,9 @@ func (x *subject) open() []telemetry.Anomaly {
 	if x.dev == device.None {
 		return nil
 	}
-	return x.s.health.AppendOpen(x.s.anomalies.Open(x.dev), x.dev)
+	periods := x.periods()
+	open := x.s.health.AppendOpen(x.s.anomalies.Open(x.dev), x.dev)
+	return slices.DeleteFunc(open, func(a telemetry.Anomaly) bool { return !periods.Contains(a.Opened) })
 }
 
 // Worst implements filter.Device.
@@ -84,7 +98,7 @@ func (x *subject) State() string {
 
 // Measure implements filter.Device.
 func (x *subject) Measure(m filter.Measure, now int64) (float64, bool) {
-	if x.dev == device.None {
+	if x.dev == device.None || x.periods().Current() == math.MaxInt64 {
 		return 0, false
 	}
 	if m == filter.Rate {

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	fencing "github.com/sluice-iot/sluice/internal/protocol/fence"
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -136,6 +137,7 @@ func (r *Router) askLeader(ctx context.Context, id telemetry.ShardID, patience t
 }
 
 func (r *Router) askReplica(ctx context.Context, peer string, id telemetry.ShardID, request []byte) ([]byte, error) {
+	request = rpc.Limit(request, membership.Viewer(ctx))
 	switch peer {
 	case "":
 		return nil, &rpc.NotLeaderError{Shard: id}

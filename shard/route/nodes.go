@@ -10,6 +10,7 @@ import (
 
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/shard/rpc"
 	"github.com/sluice-iot/sluice/store"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -105,6 +106,7 @@ func (r *Router) askNodes(ctx context.Context, peers []string, request []byte) (
 const askNodeMax = 2 * time.Second
 
 func (r *Router) askNode(ctx context.Context, peer string, request []byte) ([]byte, error) {
+	request = rpc.Limit(request, membership.Viewer(ctx))
 	if peer == r.self {
 		return rpc.ReadResponse(0, r.host.Respond(ctx, 0, request))
 	}

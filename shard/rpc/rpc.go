@@ -43,6 +43,7 @@ const (
 	Flush     = 'f' // when everything is stored that the shard has now
 	Announced = 'a' // when all nodes know the durable subscriptions that it has since an attempt to resize; a uint follows
 	Feed      = 'F' // a tail.Request follows
+	Limited   = 'G' // list(str group) and a request that reads only their periods; see package membership
 	Flushed   = 'W' // the watermarks according to the log
 	Diverged  = 'D' // from the leader: an incarnation of the replica has another history and must start over; a uint follows
 

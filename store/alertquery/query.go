@@ -17,6 +17,8 @@ type Query struct {
 
 	// Scope lists groups, one of which the device must be in now. Only its shard can tell, so a store may ignore it.
 	Scope []string `json:",omitempty"`
+	// Dated, unless nil, decides instead of Scope for the devices whose membership has dates. The shard sets it.
+	Dated func(*telemetry.Anomaly) (dated, visible bool) `json:"-"`
 
 	Kind         telemetry.AlertKind
 	Source       string // see telemetry.Anomaly.IsFrom
@@ -83,6 +85,11 @@ func (q *Query) matchesFacts(a *telemetry.Anomaly, current Attribute) bool {
 func (q *Query) inScope(a *telemetry.Anomaly, current Attribute) bool {
 	if len(q.Scope) == 0 || current == nil {
 		return len(q.Scope) == 0
+	}
+	if q.Dated != nil {
+		if dated, visible := q.Dated(a); dated {
+			return visible
+		}
 	}
 	for group := range telemetry.Items(current(a.Device, telemetry.FleetGroup)) {
 		if group == AnyValue || slices.Contains(q.Scope, group) {

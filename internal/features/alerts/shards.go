@@ -57,7 +57,7 @@ func Streams() map[rpc.StreamKind]func(context.Context, shard.Stream) error {
 
 func serveHistory(ctx context.Context, q shard.Stream) error {
 	list, lock, owns := q.Machine.AlertList()
-	source := &history.Shard{List: list, Lock: lock, Owns: owns, Files: q.Rows.StoredAlerts, Deleted: q.Rows.AlertDeleted}
+	source := &history.Shard{List: list, Lock: lock, Owns: owns, Files: q.Rows.StoredAlerts, Deleted: q.Rows.AlertDeleted, Periods: q.Machine.LockedPeriods}
 	return history.Serve(ctx, source, q.Request, q.Write)
 }
 
@@ -70,7 +70,7 @@ func serveBacktest(ctx context.Context, q shard.Stream) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", device.ErrInvalid, err)
 	}
-	state, lock := components.Of(q.Machine)
+	state, lock := components.Of(q.Machine.Machine)
 	targets := state.Rules.Targets(lock, rule)
 	release, err := q.Admit(ctx, len(targets))
 	if err != nil {
@@ -78,7 +78,7 @@ func serveBacktest(ctx context.Context, q shard.Stream) error {
 	}
 	release = sync.OnceFunc(release)
 	defer release()
-	result, err := rule.Backtest(ctx, q.Machine.ValidReadings(q.Rows), targets, request)
+	result, err := rule.Backtest(ctx, q.Machine.ValidReadings(q.Machine.Limit(q.Rows)), targets, request)
 	release()
 	if err != nil {
 		return err

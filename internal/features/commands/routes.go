@@ -28,11 +28,11 @@ type routes struct {
 
 // AddRoutes adds the routes of commands to a server.
 func AddRoutes(server *httpapi.Server, service Commands) {
-	s := &routes{Server: server, service: service}
+	s := &routes{Server: server, service: datedCommands{service}}
 	s.commandRoutes()
 
 	ofDevice := httpapi.Access{Action: rbac.PermitCommands, Confine: httpapi.ByPath}
-	s.Admit(ofDevice, "GET", httpapi.DevicePath+"/commands", httpapi.DevicePath+"/commands/{command}")
+	s.Admit(httpapi.Access{Action: rbac.PermitCommands, Confine: httpapi.ByPath, History: true}, "GET", httpapi.DevicePath+"/commands", httpapi.DevicePath+"/commands/{command}")
 	s.Admit(ofDevice, "POST", httpapi.DevicePath+"/commands", httpapi.DevicePath+"/commands/{command}/cancel")
 	s.Admit(httpapi.Access{Action: rbac.PermitCommands, Confine: httpapi.ByDeviceParam}, "GET", "/api/v1/commands")
 	ofFleet := httpapi.Access{Action: rbac.PermitCommands}

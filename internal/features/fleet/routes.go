@@ -88,6 +88,8 @@ func (s *routes) fleetRoutes() {
 	})
 	s.membersRoute("add", "Add devices to a group, creating unknown devices", true)
 	s.membersRoute("remove", "Remove devices from a group", false)
+	s.historyRoute("grant-history", "Let the tokens of a group read the data that members had before they joined it", f.GrantHistory)
+	s.historyRoute("revoke-history", "End the access of the tokens of a group to the periods of devices that have left it", f.RevokeHistory)
 	s.stateRoutes(f)
 	s.healthRoutes(f)
 	s.countRoute(f)

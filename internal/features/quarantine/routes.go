@@ -120,7 +120,13 @@ func (s *routes) quarantined(ctx context.Context, q QuarantineQuery) ([]v1.Quara
 	if _, err := g.FirstOutsider(ctx, devices); err != nil {
 		return nil, err
 	}
-	own := slices.DeleteFunc(all, func(m v1.Quarantined) bool { return !g.Members[m.Device] })
+	dated, err := g.Periods(ctx, slices.DeleteFunc(devices, func(id string) bool { return !g.Members[id] })...)
+	if err != nil {
+		return nil, err
+	}
+	own := slices.DeleteFunc(all, func(m v1.Quarantined) bool {
+		return !g.Members[m.Device] || !dated[m.Device].Contains(int64(m.Received))
+	})
 	return own[:min(limit, len(own))], nil
 }
 

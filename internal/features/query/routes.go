@@ -56,8 +56,10 @@ func AddRoutes(server *httpapi.Server, deps Deps) {
 	s.exportRoute()
 	s.prometheusRoutes()
 
-	s.Admit(httpapi.Reading(httpapi.ByPath), "GET", httpapi.DevicePath+"/readings", httpapi.DevicePath+"/states", httpapi.DevicePath+"/expected", httpapi.DevicePath+"/forecast")
-	s.Admit(httpapi.Reading(httpapi.BySelection), "GET", "/api/v1/readings", "/api/v1/latest", exportPath)
+	s.Admit(httpapi.ReadingHistory(httpapi.ByPath), "GET", httpapi.DevicePath+"/readings", httpapi.DevicePath+"/states")
+	s.Admit(httpapi.Reading(httpapi.ByPath), "GET", httpapi.DevicePath+"/expected", httpapi.DevicePath+"/forecast")
+	s.Admit(httpapi.ReadingHistory(httpapi.BySelection), "GET", "/api/v1/readings", exportPath)
+	s.Admit(httpapi.Reading(httpapi.BySelection), "GET", "/api/v1/latest")
 	for _, path := range []string{"query", "query_range", "series", "labels", "label/{name}/values"} {
 		s.Admit(httpapi.Reading(httpapi.ByHandler), "GET POST", prometheusPath+path)
 	}

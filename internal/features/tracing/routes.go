@@ -53,6 +53,11 @@ func (s *routes) traceRoutes() {
 		if err := p.Err(); err != nil {
 			return v1.Trace{}, err
 		}
+		dated, err := httpapi.GroupScopeOf(ctx).Periods(ctx, q.Device)
+		if err != nil {
+			return v1.Trace{}, err
+		}
+		q.From = max(q.From, dated[q.Device].Current())
 		out, err := t.Trace(ctx, q)
 		out.Messages = httpapi.NotNil(out.Messages)
 		out.Refusals = httpapi.NotNil(out.Refusals)

@@ -36,6 +36,8 @@ type State struct {
 	OnChange func(dev, key uint32)
 	// OnRegroup is called after the groups of a known device have changed. It may be nil.
 	OnRegroup func(at device.At, dev uint32, from, to string)
+	// OnMembership is OnRegroup with the time of the request, also for a device that the put creates. It may be nil.
+	OnMembership func(at device.At, id, from, to string, received int64)
 
 	devices *device.Registry
 	lists   device.Column[list] // by device

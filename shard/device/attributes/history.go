@@ -228,3 +228,11 @@ func (p packedHistory) putBack(now int64) packedHistory {
 	}
 	return h.encode()
 }
+
+// Confirmed returns the latest time at which an attribute was reported or set.
+func (s *State) Confirmed(dev uint32, name string) int64 {
+	if a := s.named(s.lists.Peek(dev), name); a != nil {
+		return max(a.time, a.since)
+	}
+	return 0
+}

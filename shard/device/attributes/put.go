@@ -196,8 +196,12 @@ func (s *State) put(at device.At, p *Put) Result {
 	}
 	s.announce(dev, s.changed[announced:]...)
 	s.recordPut(at, dev, before, p.Received)
-	if next, _ := s.Value(dev, telemetry.FleetGroup); exists && next != groups && s.OnRegroup != nil {
+	next, _ := s.Value(dev, telemetry.FleetGroup)
+	if exists && next != groups && s.OnRegroup != nil {
 		s.OnRegroup(at, dev, groups, next)
+	}
+	if next != groups && s.OnMembership != nil {
+		s.OnMembership(at, p.Device, groups, next, p.Received)
 	}
 	return res
 }

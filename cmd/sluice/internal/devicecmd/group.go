@@ -23,6 +23,9 @@ type GroupCmd struct {
 	Show   groupShowCmd   `cmd:"" role:"viewer" help:"List the members of a group with their health."`
 	Add    groupAddCmd    `cmd:"" role:"operator" help:"Add devices to a group, keeping their other memberships."`
 	Remove groupRemoveCmd `cmd:"" role:"operator" help:"Remove devices from a group. A group exists as long as it has members."`
+
+	GrantHistory  groupGrantHistoryCmd  `cmd:"" role:"admin" help:"Let the tokens of a group read the data that members had before they joined it."`
+	RevokeHistory groupRevokeHistoryCmd `cmd:"" role:"admin" help:"End the access of the tokens of a group to the periods of devices that have left it."`
 }
 
 // Help is shown with --help.
@@ -172,6 +175,34 @@ func (c *groupAddCmd) Run(ctx context.Context) error {
 	}
 	return c.With(func(cl *client.Client) error {
 		return c.change(ctx, cl, "added to "+output.Printable(c.Name), func(ids []string) (v1.FleetChange, error) { return cl.AddToGroup(ctx, c.Name, ids...) })
+	})
+}
+
+type groupGrantHistoryCmd struct {
+	connect.APIFlags
+	Name string `arg:"" help:"Name of the group."`
+	someDevices
+}
+
+// Run implements kong.
+func (c *groupGrantHistoryCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		grant := func(ids []string) (v1.FleetChange, error) { return cl.GrantHistory(ctx, c.Name, ids...) }
+		return c.change(ctx, cl, "with history for "+output.Printable(c.Name), grant)
+	})
+}
+
+type groupRevokeHistoryCmd struct {
+	connect.APIFlags
+	Name string `arg:"" help:"Name of the group."`
+	someDevices
+}
+
+// Run implements kong.
+func (c *groupRevokeHistoryCmd) Run(ctx context.Context) error {
+	return c.With(func(cl *client.Client) error {
+		revoke := func(ids []string) (v1.FleetChange, error) { return cl.RevokeHistory(ctx, c.Name, ids...) }
+		return c.change(ctx, cl, "without history for "+output.Printable(c.Name), revoke)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/anomalies"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/store/alertquery"
 	"github.com/sluice-iot/sluice/telemetry"
 )
@@ -38,6 +40,8 @@ type Shard struct {
 	Deleted func(*telemetry.Anomaly) bool
 	// Owns reports whether a device belongs to the shard. It is called with the lock.
 	Owns func(device string) bool
+	// Periods returns the periods of a device that the caller may read. It is called with the lock, and may be nil.
+	Periods func(device string) membership.Periods
 }
 
 func encodeRequest(op operation, q *alertquery.Query, list []telemetry.Anomaly) ([]byte, error) {
@@ -53,10 +57,16 @@ func Serve(ctx context.Context, s *Shard, request []byte, write func(frame []byt
 	if err := cmp.Or(in.Err(), json.Unmarshal(text, &q)); err != nil {
 		return fmt.Errorf("decode alert query: %w", err)
 	}
+	q.Dated = s.dated
 	switch op {
 	case opList:
 		list = s.list(q)
 	case opFiles:
+		q.Dated = func(a *telemetry.Anomaly) (dated, visible bool) {
+			s.Lock.Lock()
+			defer s.Lock.Unlock()
+			return s.dated(a)
+		}
 		list, err = s.Files(ctx, q, s.attribute)
 	case opReview:
 		list = s.review(&q, list)
@@ -85,6 +95,15 @@ func (s *Shard) list(q alertquery.Query) []telemetry.Anomaly {
 		list[i] = list[i].Typed() // the encoding of an untyped record has no acknowledgement
 	}
 	return list
+}
+
+// dated hides an alert that began or ended outside the periods, because it describes readings from there.
+func (s *Shard) dated(a *telemetry.Anomaly) (dated, visible bool) {
+	if s.Periods == nil {
+		return false, false
+	}
+	periods := s.Periods(a.Device)
+	return periods != nil, periods.Contains(a.Opened) && periods.Contains(cmp.Or(a.Closed, math.MaxInt64-1))
 }
 
 func (s *Shard) attribute(id, key string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/auth/token"
 	"github.com/sluice-iot/sluice/internal/control/coordinator"
 	"github.com/sluice-iot/sluice/internal/features/apply/ownership"
+	"github.com/sluice-iot/sluice/shard/device/membership"
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
@@ -64,7 +65,10 @@ func (d Declared) renameGroup(ctx context.Context, from, to string) error {
 		if err := g.moveClaims(ctx, to, claims, true); err != nil {
 			return err
 		}
-		return g.move(ctx, to, added, true)
+		if err := g.move(ctx, to, added, true); err != nil {
+			return err
+		}
+		return d.Fleet.ChangePeriods(ctx, membership.Copy(from, to))
 	})
 	if err != nil {
 		return err
@@ -114,6 +118,9 @@ func (d Declared) finishRename(ctx context.Context, from, to string, claims map[
 		return err
 	}
 	if err := g.move(ctx, from, g.stored[from].Devices, false); err != nil {
+		return err
+	}
+	if err := d.Fleet.ChangePeriods(ctx, membership.Revoke(from, nil)); err != nil {
 		return err
 	}
 	return d.Documents.Change(ctx, groupRenames, to, coordinator.ReplaceWith(""))
