@@ -25,11 +25,19 @@ func (r EndReason) Withdrawal() string {
 	case EndRuleChanged:
 		return "its rule was changed"
 	case EndNewNormal:
-		return "its state was accepted as normal"
+		return "the condition persists, and the detector now expects it"
 	case EndReplaced:
 		return "a new anomaly of the device continues it"
 	case EndUnselected:
 		return "its rule no longer selects the device"
 	}
 	return ""
+}
+
+// WithdrawalOf is Withdrawal for an alert that an operator may have marked as normal.
+func (r EndReason) WithdrawalOf(markedNormal bool) string {
+	if r == EndNewNormal && markedNormal {
+		return "an operator has marked it as normal"
+	}
+	return r.Withdrawal()
 }

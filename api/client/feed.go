@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -66,6 +67,33 @@ type FeedQuery struct {
 // ReadFeed returns the next records of a consumer and commits nothing. The error is ErrFeedDropped if unread records are
 // gone, and v1.ErrConflict if the cursor is no longer valid; a read without it then continues from the committed position.
 func (c *Client) ReadFeed(ctx context.Context, name string, q FeedQuery) (v1.FeedPage, error) {
+	return get[v1.FeedPage](ctx, c, consumerPath(name)+"/records", q.values())
+}
+
+// ReadFeedLines is ReadFeed with one line of JSON for each record, instead of the records of the page. It is several times as fast.
+func (c *Client) ReadFeedLines(ctx context.Context, name string, q FeedQuery) (lines []byte, page v1.FeedPage, _ error) {
+	res, err := c.do(ctx, &call{method: http.MethodGet, path: consumerPath(name) + "/records", query: q.values(), header: http.Header{"Accept": {v1.FeedLines}}})
+	if err != nil {
+		return nil, page, err
+	}
+	defer res.Body.Close()
+	if page.Cursor = res.Header.Get(v1.HeaderFeedCursor); page.Cursor != "" {
+		page.More = res.Header.Get(v1.HeaderFeedMore) == "true"
+		lines, err = io.ReadAll(res.Body)
+		return lines, page, err
+	}
+	var whole struct {
+		v1.FeedPage
+		Records []json.RawMessage `json:"records"`
+	}
+	err = json.NewDecoder(res.Body).Decode(&whole)
+	for _, record := range whole.Records {
+		lines = append(append(lines, record...), '\n')
+	}
+	return lines, whole.FeedPage, err
+}
+
+func (q *FeedQuery) values() url.Values {
 	v := url.Values{}
 	if q.Cursor != "" {
 		v.Set("cursor", q.Cursor)
@@ -83,7 +111,7 @@ func (c *Client) ReadFeed(ctx context.Context, name string, q FeedQuery) (v1.Fee
 		}
 		v.Set("shards", strings.Join(ids, ","))
 	}
-	return get[v1.FeedPage](ctx, c, consumerPath(name)+"/records", v)
+	return v
 }
 
 // CommitFeed durably records that a consumer has processed the records before a cursor.

@@ -72,3 +72,11 @@ type FeedConsumerList struct {
 type FeedLoss struct {
 	Shards []telemetry.ShardID `json:"shards" nullable:"false" doc:"shards in which dropped records were skipped"`
 }
+
+// A read of the feed that accepts only FeedLines gets one record per line, and the other members of a FeedPage in two headers. If the
+// cursor is too long for a header, it gets the FeedPage.
+const (
+	FeedLines        = "application/x-ndjson"
+	HeaderFeedCursor = "Sluice-Feed-Cursor"
+	HeaderFeedMore   = "Sluice-Feed-More"
+)

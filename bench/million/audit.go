@@ -19,6 +19,7 @@ type Audit struct {
 	Ledger       v1.LedgerCounts `json:"ledger"`
 	Stored       []int64         `json:"rows_in_files"` // of each node
 	Tables       *Tables         `json:"rows_in_database,omitempty"`
+	Wide         *WideTable      `json:"wide_table,omitempty"`
 
 	Devices int   `json:"sampled_devices"`
 	Rows    int64 `json:"rows_expected"` // of their acknowledged messages
@@ -36,6 +37,9 @@ func (r *run) audit(ctx context.Context) (*Audit, error) {
 	}
 	c := r.fleet.count()
 	a := &Audit{Sent: c.sent, Acknowledged: c.acked, Resent: r.fleet.resent.Load()}
+	if err := r.auditTable(ctx, a); err != nil {
+		return nil, err
+	}
 	if err := r.ask(ctx, "read the ledger", func() error { return r.count(ctx, a) }); err != nil && !errors.Is(err, errUnwritten) {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ type Config struct {
 	Faults           []string      `json:"faults" default:"reconnect,database,node,power" placeholder:"NAME,..." help:"Faults: reconnect (drop all connections), database (restart it, if any), node (kill -9 one), power (kill -9 all), or none."`
 	Database         string        `json:"-" placeholder:"URL" help:"postgres:// URL of an empty database to use as the store; a bare COPY then replaces the reference run."`
 	DatabaseRestart  string        `json:"-" placeholder:"COMMAND" help:"Shell command that restarts the database server; by default, a proxy simulates the restart."`
+	Table            string        `json:"-" placeholder:"URL" help:"postgres:// URL of an empty database that gets a wide table beside the store."`
 	WithoutJobs      bool          `json:"without_jobs,omitempty" help:"With TimescaleDB, add neither past hours for the scheduled jobs nor a SQL reader."`
 	BatchWindow      time.Duration `json:"batch_window_ns,omitempty" help:"store.batch_window of the nodes; the steady phase starts after the first window."`
 	LatencyBudget    time.Duration `json:"latency_budget_ns,omitempty" help:"wal.latency_budget of the nodes."`

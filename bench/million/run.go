@@ -64,6 +64,11 @@ func runOn(ctx context.Context, cfg Config, dir string, available func() (resour
 		}
 	}
 	r := &run{cfg: &cfg, name: "fleet", available: available}
+	if cfg.Table != "" {
+		if r.table, err = openTable(ctx, cfg.Table); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.Database != "" {
 		if r.db, err = openDatabase(ctx, &cfg); err != nil {
 			return nil, err
@@ -95,6 +100,7 @@ type run struct {
 	clients   []*client.Client // of each node
 	fleet     *fleet
 	db        *database   // nil with the embedded store
+	table     *database   // nil without --table
 	reader    *jobsReader // nil without TimescaleDB, and before the steady phase
 
 	processes sync.Mutex // over starting, killing and the process ids
@@ -130,7 +136,7 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 	if r.cfg.LatencyBudget > 0 {
 		environ = append(environ, "SLUICE_WAL_LATENCY_BUDGET="+r.cfg.LatencyBudget.String())
 	}
-	c, stop, err := setup.ClusterWith(ctx, devcluster.Options{Environ: environ, OwnSessions: r.db != nil})
+	c, stop, err := setup.ClusterWith(ctx, devcluster.Options{Environ: environ, OwnSessions: r.db != nil || r.table != nil})
 	if err != nil {
 		return err
 	}
@@ -146,6 +152,9 @@ func (r *run) with(ctx context.Context, s shape, do func(context.Context) error)
 		defer own.Close()
 		r.clients = append(r.clients, own)
 		addrs = append(addrs, n.MQTT)
+	}
+	if err := r.declareTable(ctx); err != nil {
+		return err
 	}
 	r.fleet, r.phase = newFleet(s, addrs), phaseFirst
 

@@ -21,6 +21,9 @@ func (r *Result) judge(stopped error) {
 		if t := r.Audit.Tables; t != nil {
 			r.Checks = append(r.Checks, t.check())
 		}
+		if t := r.Audit.Wide; t != nil {
+			r.Checks = append(r.Checks, t.check(r.Audit.Acknowledged))
+		}
 	}
 	if r.Jobs != nil {
 		r.Checks = append(r.Checks, r.Jobs.check())

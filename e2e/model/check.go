@@ -45,7 +45,7 @@ func (r *run) check(ctx context.Context, _ int) error {
 		if diffs := r.model.compare(append(views, first...)); len(diffs) > 0 {
 			return Differences(diffs)
 		}
-		if err := errors.Join(r.checkTrained(ctx, cl), r.checkConnectors(ctx, cl)); err != nil {
+		if err := errors.Join(r.checkTrained(ctx, cl), r.checkConnectors(ctx, cl), r.checkTable(ctx)); err != nil {
 			return err
 		}
 		return r.checkPromQL(ctx, cl)

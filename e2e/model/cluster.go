@@ -59,6 +59,11 @@ func (r *run) start(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.plan.Table {
+		if err := r.call(ctx, r.declareTable); err != nil {
+			return err
+		}
+	}
 	if r.plan.Connectors {
 		if err := r.startConnectors(ctx); err != nil {
 			return err

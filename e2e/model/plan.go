@@ -18,6 +18,7 @@ type Plan struct {
 	Draw     int // number of steps to draw after Steps
 
 	Connectors bool // a source and a sink run throughout
+	Table      bool // a wide table is written throughout
 	Tier       bool // readings move to a bucket
 	Window     bool // a database gets its rows through a batch window
 }
@@ -48,6 +49,7 @@ func Draw(seed uint64) Plan {
 	p.Connectors = rng.IntN(3) == 0
 	p.Tier = rng.IntN(4) == 0
 	p.Window = rng.IntN(2) == 0 && p.Postgres
+	p.Table = rng.IntN(3) == 0 && !p.Previous
 	return p
 }
 
@@ -65,6 +67,9 @@ func (p Plan) String() string {
 	}
 	if p.Window {
 		words = append(words, "window")
+	}
+	if p.Table {
+		words = append(words, "table")
 	}
 	if p.Connectors {
 		words = append(words, "connectors")
@@ -95,6 +100,8 @@ func ParsePlan(text string) (Plan, error) {
 			p.Previous = true
 		case "connectors":
 			p.Connectors = true
+		case "table":
+			p.Table = true
 		case "window":
 			p.Window = true
 		case "tier":

@@ -25,6 +25,8 @@ type Config struct {
 	Database string
 	// NATS is the address of a server with JetStream, for plans with connectors.
 	NATS string
+	// Table is the URL of a further empty database, for plans with a table.
+	Table string
 	// Bucket is the URL of a bucket that accepts any credentials, for plans with a tier.
 	Bucket string
 	// Timescale is the program directory of a PostgreSQL with TimescaleDB.

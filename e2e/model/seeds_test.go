@@ -58,6 +58,9 @@ func configure(t *testing.T, plan Plan) Config {
 	if plan.Tier {
 		cfg.Bucket = s3test.Start(t).URL + "/" + s3test.Bucket
 	}
+	if plan.Table {
+		cfg.Table = pgtest.Start(t, pgtest.Options{}).Database(t)
+	}
 	if plan.Connectors {
 		cfg.NATS = natstest.Start(t, "").Addr
 	}
@@ -167,6 +170,7 @@ func TestKnownFaults(t *testing.T) {
 		"resend after a recovery":            "postgres nodes=3 recover resend",
 		"move of a restored shard":           "parquet seed=256 shards=2 resize:3 series check restore add-node remove-node:1",
 		"batch window":                       "postgres window connectors shards=2 db-copy backup delete:6 db-failover resize:3 restore resend",
+		"wide table":                         "parquet table nodes=3 shards=2 backup resize:3 correct:1 delete:6 restore resend",
 		"fail-over across a split":           "postgres shards=2 db-copy resize:4 db-failover",
 		"rules and a source after a restore": "postgres connectors shards=2 expire backup expire restore check expire",
 		"slips of an operator":               "postgres nodes=3 shards=2 expire slip:0 slip:1 check backup restore check",

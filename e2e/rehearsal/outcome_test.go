@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/bench/mqtt"
@@ -44,6 +46,28 @@ func (got tally) equals(want tally) error {
 func (r *rehearsal) checkReadings(ctx context.Context) (string, error) {
 	c := newCensus(&r.fleet.routine)
 	if err := cmp.Or(r.await(r.stored), c.addExport(ctx, r.api, time.Time{})); err != nil {
+		return "", err
+	}
+	return c.complete(r.end, false)
+}
+
+func (r *rehearsal) checkTable(ctx context.Context) (string, error) {
+	const cells = `select device_id, time, key, case value when 'true' then '1' when 'false' then '0' else value end
+		from fleet f, jsonb_each_text(to_jsonb(f) - 'time' - 'device_id') where value is not null`
+	conn, err := pgx.Connect(ctx, r.table)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close(ctx)
+	c := newCensus(&r.fleet.routine)
+	var id, sensor, value string
+	var at time.Time
+	rows, _ := conn.Query(ctx, cells) // ForEachRow returns the error
+	_, err = pgx.ForEachRow(rows, []any{&id, &at, &sensor, &value}, func() error {
+		c.add(id, at.Format(time.RFC3339Nano), sensor, value)
+		return nil
+	})
+	if err != nil {
 		return "", err
 	}
 	return c.complete(r.end, false)

@@ -20,6 +20,7 @@ import (
 	"github.com/sluice-iot/sluice/internal/dev/devcluster"
 	"github.com/sluice-iot/sluice/internal/dev/devedge"
 	"github.com/sluice-iot/sluice/internal/lib/vfs"
+	"github.com/sluice-iot/sluice/internal/testing/pgtest"
 	"github.com/sluice-iot/sluice/internal/testing/s3test"
 )
 
@@ -36,6 +37,7 @@ type production struct {
 
 	bucket *s3test.Server
 	lake   *lake
+	table  string // the URL of the database with the wide table
 	pager  *pager
 	edge   *devedge.Agent
 }
@@ -61,6 +63,7 @@ func startProduction(t *testing.T, cfg config, environ ...string) *production {
 	p.bucket = s3test.Start(t)
 	p.bucket.Inject(withoutKeepAlive)
 	p.lake = startLake(t)
+	p.table = pgtest.Start(t, pgtest.Options{}).Database(t)
 	p.pager = startPager(t)
 	opt := devcluster.Options{Nodes: 3, Secure: true, Edge: true, Database: p.database.url, Environ: append(p.nodeEnviron(), environ...)}
 	if p.database.url == "" && p.share(4) < time.Minute {
@@ -70,7 +73,7 @@ func startProduction(t *testing.T, cfg config, environ ...string) *production {
 	t.Cleanup(p.keepLogs)
 	key := make([]byte, 32)
 	rand.Read(key)
-	p.environ = append(p.bucket.Environ(), "ON_CALL_URL="+p.pager.url, "SLUICE_BACKUP_KEY="+base64.StdEncoding.EncodeToString(key))
+	p.environ = append(p.bucket.Environ(), "ON_CALL_URL="+p.pager.url, "TABLE_URL="+p.table, "SLUICE_BACKUP_KEY="+base64.StdEncoding.EncodeToString(key))
 	p.distributeCA()
 	p.ca = p.path("ca.pem")
 	p.registerDevices()

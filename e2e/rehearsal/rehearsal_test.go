@@ -99,6 +99,7 @@ func (r *rehearsal) checkOutcome(sunk *census) {
 	r.check("Notifications are the expected ones", eventually(r.checkNotifications))
 	r.check("Commands are the expected ones", eventually(r.checkCommands))
 	r.check("The sink has every reading", eventually(func(context.Context) (string, error) { return sunk.complete(r.end, true) }))
+	r.check("The wide table has every reading once", eventually(r.checkTable))
 	r.check("Readings are stored exactly once", r.checkReadings)
 	r.check("Totals are the true ones", r.checkTotals)
 	r.check("The history is in the tier", eventually(r.checkTier))

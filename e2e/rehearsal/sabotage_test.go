@@ -32,7 +32,7 @@ func (r *rehearsal) damage() {
 }
 
 func (r *rehearsal) requireFailures() {
-	for _, name := range []string{"Stock", "Readings", "Totals", "Alerts", "Notifications", "Commands", "The sink", "Goroutines", "Descriptors", "No alarm"} {
+	for _, name := range []string{"Stock", "Readings", "Totals", "Alerts", "Notifications", "Commands", "The sink", "The wide table", "Goroutines", "Descriptors", "No alarm"} {
 		if !slices.ContainsFunc(r.result.Checks, func(c report.Check) bool { return !c.Passed && strings.HasPrefix(c.Name, name) }) {
 			r.t.Errorf("the check %q has not noticed the damage", name)
 		}

@@ -34,6 +34,7 @@ func EncodeCursor(kind byte, scope string, payload []byte) string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
+// DecodeCursor reverses EncodeCursor for the same kind and scope.
 func DecodeCursor(kind byte, scope, s string) ([]byte, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) < 2+cursorSumBytes || b[0] < cursorVersion || b[1] != kind {
@@ -56,21 +57,26 @@ func cursorSum(b []byte, scope string) uint32 {
 	return uint32(d.Sum64())
 }
 
+// InvalidCursor returns the error for a cursor that cannot be used.
 func InvalidCursor(s string) error {
 	return fmt.Errorf("invalid cursor %q for this list: pass the value of next unchanged, or omit it to start over", s)
 }
 
+// EncodeDeviceCursor returns the cursor that follows a device.
 func EncodeDeviceCursor(id string) string { return EncodeCursor(CursorDevice, "", []byte(id)) }
 
+// DecodeDeviceCursor reverses EncodeDeviceCursor.
 func DecodeDeviceCursor(s string) (string, error) {
 	b, err := DecodeCursor(CursorDevice, "", s)
 	return string(b), err
 }
 
+// EncodePosition returns the cursor of a position.
 func EncodePosition(p Position) string {
 	return EncodeCursor(cursorPosition, "", append(binary.AppendVarint(nil, p.Time), p.ID...))
 }
 
+// DecodePosition reverses EncodePosition.
 func DecodePosition(s string) (Position, error) {
 	b, err := DecodeCursor(cursorPosition, "", s)
 	if err != nil {

@@ -33,6 +33,7 @@ func (c Collection) operation(method, id, summary, description string) huma.Oper
 	}
 }
 
+// ListRoute adds the route that lists a collection.
 func ListRoute[E, List any](c Collection, summary string, list func(context.Context) ([]E, error), wrap func([]E) List) {
 	op := huma.Operation{OperationID: path.Base(c.Path), Method: http.MethodGet, Path: c.Path, Summary: summary, DefaultStatus: http.StatusOK}
 	Register(c.Server, cmp.Or(c.ReadRole, rbac.Viewer), op, func(ctx context.Context, _ *Params) (List, error) {
@@ -41,11 +42,13 @@ func ListRoute[E, List any](c Collection, summary string, list func(context.Cont
 	})
 }
 
+// GetRoute adds the route that returns one element.
 func GetRoute[T any](c Collection, get func(context.Context, string) (T, error)) {
 	op := c.operation(http.MethodGet, c.Noun, "Get a "+c.Noun, "")
 	Register(c.Server, cmp.Or(c.ReadRole, rbac.Viewer), op, func(ctx context.Context, p *Params) (T, error) { return get(ctx, p.Path("name")) })
 }
 
+// SetRoute adds the route that creates or replaces an element.
 func SetRoute[In, Out any](c Collection, summary, description string, set func(context.Context, string, In) (Out, error)) {
 	op := c.operation(http.MethodPut, cmp.Or(c.SetVerb, "put")+"-"+c.Noun, summary, description)
 	if c.Kind == "rule" {
@@ -60,6 +63,7 @@ func SetRoute[In, Out any](c Collection, summary, description string, set func(c
 	})
 }
 
+// DeleteRoute adds the route that deletes an element.
 func DeleteRoute(c Collection, summary string, remove func(context.Context, string) error) {
 	op := c.operation(http.MethodDelete, cmp.Or(c.DeleteVerb, "remove")+"-"+c.Noun, summary, "")
 	c.RegisterAction(c.Role, op, func(ctx context.Context, p *Params) error {
@@ -89,6 +93,7 @@ func GetTextRoute[E any](c Collection, list func(context.Context) ([]E, error), 
 	})
 }
 
+// SetTextRoute is SetRoute for an element that is a text.
 func SetTextRoute(c Collection, description string, set func(ctx context.Context, name, text string) error) {
 	op := c.operation(http.MethodPut, "put-"+c.Noun, "Create or replace a "+c.Noun, description)
 	op.RequestBody = &huma.RequestBody{Required: true, Description: fmt.Sprintf("at most %d KiB", c.BytesMax>>10), Content: yamlContent()}

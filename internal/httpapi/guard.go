@@ -50,6 +50,7 @@ func (s *Server) Refusal(r *http.Request) *httpauth.Refusal {
 	return refusal
 }
 
+// GrantRefusal refuses a token that does not list an action.
 func GrantRefusal(action rbac.Permission) *httpauth.Refusal {
 	text := fmt.Sprintf("only admins may %[1]s, unless they grant it: ask for a token from sluice token create NAME --role %[2]s --allow read,%[1]s", action, action.Role())
 	return &httpauth.Refusal{Status: http.StatusForbidden, Text: text}
@@ -109,6 +110,7 @@ type roleCheck struct {
 	Refusal func() *httpauth.Refusal // asks the Guard once, since a bad token is throttled each time
 }
 
+// CheckRole returns a check of the role that runs when it is first needed.
 func (s *Server) CheckRole(r *http.Request, need rbac.Role) roleCheck {
 	return roleCheck{s, r, need, sync.OnceValue(func() *httpauth.Refusal {
 		if s.deps.Guard.Scope(r) != nil {
@@ -141,6 +143,7 @@ func (c roleCheck) Explain(err error) error {
 	return RefusalProblem(refusal)
 }
 
+// RefusalProblem returns the response to a refusal.
 func RefusalProblem(refusal *httpauth.Refusal) *v1.Problem {
 	p := Problemf(refusal.Status, "%s", refusal.Text)
 	p.RetryAfter = refusal.RetryAfter

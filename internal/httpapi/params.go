@@ -50,6 +50,7 @@ func (p *Params) open(u *url.URL, path func(string) string, op *huma.Operation) 
 	p.Query, p.Problems = httpingest.ParseQuery(u, known, repeatable)
 }
 
+// Problemf notes an invalid parameter, which Err then reports.
 func (p *Params) Problemf(format string, args ...any) {
 	p.Problems = append(p.Problems, Problemf(0, format, args...).Detail)
 }
@@ -65,6 +66,7 @@ func (p *Params) Err() error {
 	return nil
 }
 
+// Limit returns the parameter limit, which may not exceed most.
 func (p *Params) Limit(most int) int {
 	s := p.Query.Get("limit")
 	if s == "" {
@@ -105,6 +107,7 @@ func (p *Params) Period() (from, to int64) {
 	return from, to
 }
 
+// Time returns a time parameter in microseconds, or open if it is absent.
 func (p *Params) Time(name string, open int64) int64 {
 	s := p.Query.Get(name)
 	if s == "" {
@@ -122,6 +125,7 @@ func (p *Params) Time(name string, open int64) int64 {
 	return int64(t)
 }
 
+// Boolean returns nil for an absent parameter.
 func (p *Params) Boolean(name string) *bool {
 	s := p.Query.Get(name)
 	if s == "" {
@@ -135,6 +139,7 @@ func (p *Params) Boolean(name string) *bool {
 	return &v
 }
 
+// DeviceRule describes a valid device ID in errors.
 const DeviceRule = "a device id has 1 to 128 characters from A-Z a-z 0-9 . _ : @ = ~ - and must not begin with . @ = ~"
 
 // Device is the filter, "" for none.
@@ -155,6 +160,7 @@ func (p *Params) PathDevice() string {
 	return s
 }
 
+// Position returns the position of the parameter cursor, or nil.
 func (p *Params) Position() *Position {
 	s := p.Query.Get("cursor")
 	if s == "" {
@@ -168,17 +174,21 @@ func (p *Params) Position() *Position {
 	return &pos
 }
 
+// QueryParam describes a query parameter.
 func QueryParam(name, doc string, schema *huma.Schema) *huma.Param {
 	return &huma.Param{Name: name, In: "query", Description: doc, Schema: schema}
 }
 
+// Required marks a parameter as required.
 func Required(p *huma.Param) *huma.Param {
 	p.Required = true
 	return p
 }
 
+// StringSchema returns the schema of a text.
 func StringSchema() *huma.Schema { return &huma.Schema{Type: huma.TypeString} }
 
+// PageParams describes the parameters limit and cursor.
 func PageParams(most int) []*huma.Param {
 	low, high := 1.0, float64(most)
 	return []*huma.Param{
@@ -187,6 +197,7 @@ func PageParams(most int) []*huma.Param {
 	}
 }
 
+// PeriodParams describes the parameters from and to.
 func PeriodParams() []*huma.Param {
 	return []*huma.Param{
 		QueryParam("from", "Start time, inclusive: RFC 3339, a date (UTC unless tz is set), or Unix seconds or milliseconds.", StringSchema()),
@@ -194,10 +205,12 @@ func PeriodParams() []*huma.Param {
 	}
 }
 
+// DeviceParam describes the parameter device.
 func DeviceParam() *huma.Param {
 	return QueryParam("device", "filter by device", StringSchema())
 }
 
+// PathParam describes a path parameter.
 func PathParam(name, doc string) *huma.Param {
 	return &huma.Param{Name: name, In: "path", Required: true, Description: doc, Schema: StringSchema()}
 }
@@ -210,6 +223,7 @@ func CheckDeviceID(id string) string {
 	return DeviceRule
 }
 
+// Forced reports whether the parameter force is true.
 func (p *Params) Forced() bool {
 	force := p.Boolean("force")
 	return force != nil && *force

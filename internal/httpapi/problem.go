@@ -16,8 +16,10 @@ import (
 	"github.com/sluice-iot/sluice/store"
 )
 
+// StatusClientClosed is recorded for a request whose client has left.
 const StatusClientClosed = reply.StatusClientClosed
 
+// Problemf returns a problem with a status and a formatted detail.
 func Problemf(status int, format string, args ...any) *v1.Problem {
 	return reply.Problemf(status, format, args...)
 }
@@ -25,6 +27,7 @@ func Problemf(status int, format string, args ...any) *v1.Problem {
 // Invalidf is an ErrInvalid whose text is all that the user needs.
 func Invalidf(format string, args ...any) error { return reply.Invalidf(format, args...) }
 
+// WriteProblem sends a problem as the response.
 func WriteProblem(w http.ResponseWriter, p *v1.Problem) { reply.WriteProblem(w, p) }
 
 // ProblemOf finds the problem for an error of the backend. known is false for an
@@ -55,6 +58,7 @@ func ProblemOf(err error) (p *v1.Problem, known bool) {
 // status says.
 func WithoutKind(err, kind error) string { return strings.TrimSuffix(err.Error(), ": "+kind.Error()) }
 
+// UnavailableProblem returns the problem that asks for a retry.
 func UnavailableProblem(err error, retryAfter time.Duration) *v1.Problem {
 	if retryAfter <= 0 {
 		retryAfter = RetryAfterDefault

@@ -40,10 +40,12 @@ func (s *Server) Await(ctx context.Context, device string, writes []telemetry.Wr
 	return s.deps.Cluster.Await(ctx, device, writes)
 }
 
+// AfterWriteParam describes the parameter with which a read awaits earlier writes.
 func AfterWriteParam() *huma.Param {
 	return QueryParam("after_write", "token of a write that the response must include; also accepted as header "+headerAfterWrite, StringSchema())
 }
 
+// RowsBufferBytes is the size of the parts of a streamed response.
 const RowsBufferBytes = 32 << 10 // of text collected before it is sent
 
 // readsWait is how long a query waits for one of Config.ReadsMax places.

@@ -84,6 +84,7 @@ type GroupScope struct {
 	former    bool            // former members count as members; see Access.History
 }
 
+// GroupScopeOf returns nil if a request may access all devices.
 func GroupScopeOf(ctx context.Context) *GroupScope { return infoOf(ctx).groups }
 
 // GroupNames returns nil if a request may access all devices.
@@ -94,6 +95,7 @@ func GroupNames(ctx context.Context) []string {
 	return nil
 }
 
+// RequestedURL returns the URL of a request without the filter of its groups.
 func RequestedURL(r *http.Request) *url.URL {
 	if g := GroupScopeOf(r.Context()); g != nil {
 		return g.requested
@@ -172,6 +174,7 @@ func (g *GroupScope) Require(ctx context.Context, devices ...string) error {
 	return Problemf(http.StatusNotFound, "%s", g.NotFound(devices[i]))
 }
 
+// NotFound describes a device that is unknown or outside the groups.
 func (g *GroupScope) NotFound(device string) string {
 	return fmt.Sprintf("device %.140q not found in the groups %s", device, strings.Join(g.Names, ", "))
 }
@@ -188,6 +191,7 @@ func (g *GroupScope) CheckCursor(ctx context.Context, device string) error {
 	return err
 }
 
+// Where returns the filter that selects the members of the groups.
 func (g *GroupScope) Where() string {
 	quoted := make([]string, len(g.Names))
 	for i, name := range g.Names {
@@ -228,6 +232,7 @@ func (g *GroupScope) NamesOutsider(ctx context.Context, value any) (bool, error)
 	return slices.ContainsFunc(words, func(word string) bool { return g.others[word] }), nil
 }
 
+// AuditRefusal records a refused publish in the audit log.
 func (g *GroupScope) AuditRefusal(target, cause string) {
 	act := g.act
 	act.Action = "publish"

@@ -92,6 +92,7 @@ type thingError struct {
 	TraceID string `json:"traceId"`
 }
 
+// FailThing sends an error in the format of AWS IoT Core.
 func (s *Server) FailThing(w http.ResponseWriter, r *http.Request, err error) {
 	if refused := (*TopicError)(nil); errors.As(err, &refused) {
 		err = Problemf(refused.Status, "%s", refused.Reason)

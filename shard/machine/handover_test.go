@@ -11,13 +11,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/sluice-iot/sluice/internal/features/components"
 	"github.com/sluice-iot/sluice/internal/lib/wire"
 	"github.com/sluice-iot/sluice/shard/device"
 	"github.com/sluice-iot/sluice/shard/device/attributes"
 	"github.com/sluice-iot/sluice/shard/device/readings"
 	"github.com/sluice-iot/sluice/telemetry"
 	"github.com/sluice-iot/sluice/telemetry/block"
-	"github.com/sluice-iot/sluice/internal/features/components"
 )
 
 func TestEveryComponentFollowsItsDevices(t *testing.T) {

@@ -52,6 +52,10 @@ kind: sink
 name: lake
 spec: {type: kafka, servers: ["{{.Kafka}}"], topic: readings}
 ---
+kind: table
+name: fleet
+spec: {url: {env: TABLE_URL}}
+---
 kind: dashboard
 name: Operations
 spec:

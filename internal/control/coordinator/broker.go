@@ -35,4 +35,5 @@ type MQTT struct {
 	}
 }
 
+// ErrStarting refuses a request that needs the broker before it runs.
 var ErrStarting = &apitype.UnavailableError{Reason: "this node is not serving MQTT yet"}

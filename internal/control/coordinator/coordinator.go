@@ -63,6 +63,7 @@ func (b *Coordinator) Reachable() []string {
 	return out
 }
 
+// ConnectionsTimeout bounds the wait for the connections of one node.
 const ConnectionsTimeout = 2 * time.Second // for one node to describe its connections
 
 // DecisionTimeout bounds an operator's act: several times what an election takes.

@@ -45,6 +45,7 @@ func RemoveOr(notFound error) func(string) (string, error) {
 	}
 }
 
+// RemoveDocument deletes a setting. noun names its kind in the error if it does not exist.
 func (b *Coordinator) RemoveDocument(ctx context.Context, kind, noun, name string) error {
 	return b.ChangeDocument(ctx, kind, name, RemoveOr(fmt.Errorf("%s %s: %w", noun, name, v1.ErrNotFound)))
 }

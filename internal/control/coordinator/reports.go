@@ -52,6 +52,7 @@ type Report struct {
 	Resources *v1.NodeResources `json:"resources,omitempty"`
 }
 
+// ReportMethod asks a node for its Report.
 var ReportMethod = noderpc.Method[struct{}, Report]{Name: "report"}
 
 // Reports asks every node; one that does not answer in time is left out.

@@ -8,6 +8,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/detection"
 )
 
+// StoredDetection returns the control of the stored detector settings.
 func (b *Service) StoredDetection() *detection.Control {
 	return &detection.Control{Documents: b.Documents, Shards: b.Shards.Detections}
 }

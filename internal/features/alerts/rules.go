@@ -151,6 +151,7 @@ func askRules[T any](ctx context.Context, b *Service, query []byte, add func(*T)
 	return nil
 }
 
+// SurveyRule asks all shards which devices a rule selects.
 func (b *Service) SurveyRule(ctx context.Context, r *rules.Rule) (*rules.Survey, error) {
 	var sum rules.Survey
 	return &sum, askRules(ctx, b, rules.SurveyQuery(r), sum.Add)
@@ -161,6 +162,7 @@ func (b *Service) RemoveRule(ctx context.Context, name string) error {
 	return b.ChangeRule(ctx, name, coordinator.RemoveOr(noSuchRule(name)))
 }
 
+// ChangeRule edits the document of a rule.
 func (b *Service) ChangeRule(ctx context.Context, name string, edit func(string) (string, error)) error {
 	if _, err := b.ShardCount(); err != nil {
 		return err

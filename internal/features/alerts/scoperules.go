@@ -14,8 +14,10 @@ import (
 	"github.com/sluice-iot/sluice/store/alertquery"
 )
 
+// RuleKind names the kind of setting.
 const RuleKind = "rule"
 
+// RequireConfined refuses a selector that can match devices outside the groups. g may be nil.
 func RequireConfined(g *httpapi.GroupScope, selector string) error {
 	if g == nil || g.Confines(selector) {
 		return nil

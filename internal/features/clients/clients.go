@@ -27,7 +27,8 @@ const leftMax = time.Second
 const leftLook = 5 * time.Millisecond
 
 var (
-	connections      = noderpc.Method[*broker.ConnectionQuery, []broker.Connection]{Name: "connections", Bulk: true}
+	connections = noderpc.Method[*broker.ConnectionQuery, []broker.Connection]{Name: "connections", Bulk: true}
+	// DisconnectMethod asks a node to end connections.
 	DisconnectMethod = noderpc.Method[session.Ref, bool]{Name: "disconnect"}
 	lost             = noderpc.Method[string, uint64]{Name: "lost"} // messages of a client, as far as a node knows
 )

@@ -63,6 +63,7 @@ func (b *Service) enforces(texts map[string]string, name string) bool {
 	return !allDry || b.Login.Mode() == devices.Required
 }
 
+// StorePolicy creates or replaces a policy.
 func (b *Service) StorePolicy(ctx context.Context, name, text string) error {
 	if !telemetry.ValidDeviceID(name) {
 		return fmt.Errorf("invalid policy name %q: use letters, digits and . _ : @ = ~ -: %w", name, v1.ErrInvalid)

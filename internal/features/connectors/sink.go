@@ -2,7 +2,6 @@ package connectors
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -115,12 +114,8 @@ func (w *worker) commitFeed(ctx context.Context, page feed.Page) error {
 func deliver(ctx context.Context, out writer, records []store.Record) error {
 	messages := make([]message, len(records))
 	for i := range records {
-		r := feed.WireRecord(&records[i])
-		value, err := json.Marshal(r)
-		if err != nil {
-			return fmt.Errorf("encode record %s: %w", r.ID, err)
-		}
-		messages[i] = message{id: r.ID, device: r.Device, value: value}
+		r := &records[i]
+		messages[i] = message{id: r.ID(), device: r.Device, value: feed.AppendRecord(make([]byte, 0, 256), r)}
 	}
 	return out.write(ctx, messages)
 }

@@ -22,6 +22,7 @@ func DashboardSettings() settings.Kind {
 // Service stores dashboards in the settings of the cluster.
 type Service struct{ *coordinator.Coordinator }
 
+// Dashboards returns all dashboards.
 func (b Service) Dashboards(ctx context.Context) (out []v1.Dashboard, _ error) {
 	texts := b.Documents.Texts(ctx, Kind)
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
@@ -34,6 +35,7 @@ func (b Service) Dashboards(ctx context.Context) (out []v1.Dashboard, _ error) {
 	return out, nil
 }
 
+// Dashboard returns one dashboard.
 func (b Service) Dashboard(ctx context.Context, name string) (v1.Dashboard, error) {
 	text, ok := b.Documents.Texts(ctx, Kind)[name]
 	if !ok {
@@ -42,6 +44,7 @@ func (b Service) Dashboard(ctx context.Context, name string) (v1.Dashboard, erro
 	return Decode(name, text)
 }
 
+// PutDashboard creates or replaces a dashboard.
 func (b Service) PutDashboard(ctx context.Context, name string, req v1.DashboardRequest) (v1.Dashboard, error) {
 	d := v1.Dashboard{Name: name, Panels: req.Panels, Variables: req.Variables}
 	err := b.Documents.Change(ctx, Kind, name, func(old string) (string, error) {
@@ -59,6 +62,7 @@ func (b Service) PutDashboard(ctx context.Context, name string, req v1.Dashboard
 	return d, coordinator.AsInvalid(err)
 }
 
+// RemoveDashboard deletes a dashboard.
 func (b Service) RemoveDashboard(ctx context.Context, name string) error {
 	return b.Documents.Change(ctx, Kind, name, coordinator.RemoveOr(dashboardNotFound(name)))
 }

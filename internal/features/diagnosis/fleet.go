@@ -29,6 +29,7 @@ type cachedSummary struct {
 	mappings uint64 // their version
 }
 
+// DiagnoseFleet summarizes why data of the fleet is missing.
 func (d *Service) DiagnoseFleet(ctx context.Context) (v1.DiagnosisSummary, error) {
 	if _, err := d.ShardCount(); err != nil {
 		return v1.DiagnosisSummary{}, err

@@ -30,10 +30,10 @@ var sampleReasons = noderpc.Method[string, nodeSamples]{Name: "trace.samples", B
 var sampledTopics = noderpc.Method[struct{}, []string]{Name: "trace.topics", Bulk: true}
 
 // unreadTopics omits the nodes that do not answer in time.
-func (b *Service) unreadTopics(ctx context.Context) (topics []string) {
+func (d *Service) unreadTopics(ctx context.Context) (topics []string) {
 	ctx, cancel := context.WithTimeout(ctx, tracing.NodeTimeout/2)
 	defer cancel()
-	for _, a := range sampledTopics.AskAll(ctx, b.Nodes, b.Reachable(), struct{}{}) {
+	for _, a := range sampledTopics.AskAll(ctx, d.Nodes, d.Reachable(), struct{}{}) {
 		topics = append(topics, a.Value...)
 	}
 	return topics
@@ -47,25 +47,25 @@ type nodeSamples struct {
 	Deleted   int64                 // see nodeTrace
 }
 
-func (b *Service) serveSamples() {
-	sampledTopics.Handle(b.Nodes, func(context.Context, struct{}) (topics []string, _ error) {
-		for _, s := range b.Tracing.Recorder.Samples(trace.UnreadTopic, func(*trace.Sample) bool { return true }) {
+func (d *Service) serveSamples() {
+	sampledTopics.Handle(d.Nodes, func(context.Context, struct{}) (topics []string, _ error) {
+		for _, s := range d.Tracing.Recorder.Samples(trace.UnreadTopic, func(*trace.Sample) bool { return true }) {
 			topics = append(topics, s.Topic)
 		}
 		return topics, nil
 	})
-	sampleReasons.Handle(b.Nodes, func(ctx context.Context, id string) (nodeSamples, error) {
+	sampleReasons.Handle(d.Nodes, func(ctx context.Context, id string) (nodeSamples, error) {
 		out := nodeSamples{Senders: map[v1.Cause][]string{}}
 		since := clock.Now().Add(-Recent).UnixMicro()
 		wanted := func(s *trace.Sample) bool { return s.Concerns(id) }
 		if id == "" {
 			wanted = func(s *trace.Sample) bool { return s.Last >= since }
-			out.addRefusals(b.Tracing.Recorder, since)
+			out.addRefusals(d.Tracing.Recorder, since)
 		} else {
-			out.Deleted = b.Tracing.DeletedAt(id)
+			out.Deleted = d.Tracing.DeletedAt(id)
 		}
 		samples := func(kind trace.Oddity, cause v1.Cause) []trace.Sample {
-			found := b.Tracing.Recorder.Samples(kind, wanted)
+			found := d.Tracing.Recorder.Samples(kind, wanted)
 			if len(found) >= trace.SamplesFull {
 				out.Full = append(out.Full, cause)
 			}
@@ -73,7 +73,7 @@ func (b *Service) serveSamples() {
 		}
 		clocks := samples(trace.WrongClock, v1.CauseWrongClock)
 		if id == "" { // the diagnosis of one ID has more facts
-			clocks = b.withoutCaughtUp(ctx, clocks)
+			clocks = d.withoutCaughtUp(ctx, clocks)
 		}
 		for _, s := range clocks {
 			out.add(Clock(&s))
@@ -85,19 +85,19 @@ func (b *Service) serveSamples() {
 			out.add(Lost(v1.CauseValueLost, &s))
 		}
 		if id != "" { // an envelope is no problem of the fleet
-			for _, s := range b.Tracing.Recorder.Samples(trace.IgnoredKey, wanted) {
+			for _, s := range d.Tracing.Recorder.Samples(trace.IgnoredKey, wanted) {
 				out.add(Lost(v1.CauseIgnoredKey, &s))
 			}
 		}
 		out.keepLatest()
-		out.addUnread(b.Mapper, samples(trace.UnreadTopic, v1.CauseUnreadTopic), id != "", sync.OnceValue(func() []string { return b.unreadTopics(ctx) }))
+		out.addUnread(d.Mapper, samples(trace.UnreadTopic, v1.CauseUnreadTopic), id != "", sync.OnceValue(func() []string { return d.unreadTopics(ctx) }))
 		return out, nil
 	})
 }
 
 // withoutCaughtUp removes the devices that have sent a backlog or set their clock, and whose newest reading is current. It keeps
 // those that it cannot look up in time.
-func (b *Service) withoutCaughtUp(ctx context.Context, clocks []trace.Sample) []trace.Sample {
+func (d *Service) withoutCaughtUp(ctx context.Context, clocks []trace.Sample) []trace.Sample {
 	ctx, cancel := context.WithTimeout(ctx, tracing.NodeTimeout/3)
 	defer cancel()
 	var behind []string
@@ -108,7 +108,7 @@ func (b *Service) withoutCaughtUp(ctx context.Context, clocks []trace.Sample) []
 	}
 	caughtUp := map[string]bool{}
 	for ids := range slices.Chunk(coordinator.Union(behind), v1.DevicesMax) {
-		found, _ := b.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Limit: len(ids), Tell: machine.TellAll, Now: clock.Now().UnixMicro()})
+		found, _ := d.Shards.Devices(ctx, machine.DeviceQuery{IDs: ids, Limit: len(ids), Tell: machine.TellAll, Now: clock.Now().UnixMicro()})
 		for i := range found {
 			facts := Facts{Device: new(fleet.DescribeDevice(&found[i]))}
 			caughtUp[found[i].ID] = facts.IsCurrent()
@@ -161,8 +161,8 @@ func (n *nodeSamples) addUnread(mapper *mapping.Mapper, samples []trace.Sample, 
 	}
 }
 
-func (b *Service) askSamples(ctx context.Context, id string) (out []nodeSamples, err error) {
-	for _, a := range sampleReasons.AskAll(ctx, b.Nodes, b.Reachable(), id) {
+func (d *Service) askSamples(ctx context.Context, id string) (out []nodeSamples, err error) {
+	for _, a := range sampleReasons.AskAll(ctx, d.Nodes, d.Reachable(), id) {
 		if a.Err != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", a.Peer, a.Err))
 		}

@@ -44,8 +44,8 @@ type Service struct {
 }
 
 // Serve answers the requests of other nodes.
-func (b *Service) Serve() {
-	b.serveSamples()
+func (d *Service) Serve() {
+	d.serveSamples()
 }
 
 // runChecks runs functions concurrently, and returns a warning for each that fails.
@@ -66,6 +66,7 @@ func runChecks(checks map[string]func() error) (warnings []string) {
 	return warnings
 }
 
+// Diagnose explains why data of a device is missing.
 func (d *Service) Diagnose(ctx context.Context, id string) (v1.Diagnosis, error) {
 	if _, err := d.ShardCount(); err != nil {
 		return v1.Diagnosis{}, err

@@ -1,8 +1,10 @@
 package feed
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -99,7 +101,9 @@ func (s *routes) feedRoutes() {
 }
 
 func (s *routes) feedDataRoutes(name *huma.Param) {
-	httpapi.Register(s.Server, rbac.Viewer, huma.Operation{
+	ok := httpapi.JSONResponse[v1.FeedPage](s.Server, "The next records. With Accept: "+v1.FeedLines+", one record per line, with the cursor in "+v1.HeaderFeedCursor)
+	ok.Content[v1.FeedLines] = &huma.MediaType{Schema: httpapi.StringSchema()}
+	s.RegisterPlain(rbac.Viewer, huma.Operation{
 		OperationID: "read-feed", Method: http.MethodGet, Path: feedPath + "/{name}/records", Summary: "Read the next records of a consumer, in order per device",
 		Description: "Reading commits nothing. Returns 410 if unread records are no longer stored, and 409 if the cursor is from a discarded history or the consumer was repositioned.",
 		Parameters: []*huma.Param{
@@ -107,7 +111,7 @@ func (s *routes) feedDataRoutes(name *huma.Param) {
 			httpapi.QueryParam("limit", "maximum number of records, up to 10,000; default: 1,000", &huma.Schema{Type: huma.TypeInteger}),
 			httpapi.QueryParam("wait", "how long to wait for the first record, up to 50s; default: 0s", httpapi.StringSchema()),
 			httpapi.QueryParam("shards", "comma-separated shards to read, for parallel readers; default: all", httpapi.StringSchema()),
-		}, DefaultStatus: http.StatusOK,
+		}, Responses: map[string]*huma.Response{"200": ok},
 	}, s.readFeed)
 
 	commit := s.Operation(rbac.Operator, huma.Operation{
@@ -168,25 +172,38 @@ func feedQuery(p *httpapi.Params) Query {
 	return q
 }
 
-func (s *routes) readFeed(ctx context.Context, p *httpapi.Params) (v1.FeedPage, error) {
+// cursorHeaderMax is well below the limits of proxies on headers.
+const cursorHeaderMax = 3000
+
+func (s *routes) readFeed(w http.ResponseWriter, r *http.Request, p *httpapi.Params) error {
 	q := feedQuery(p)
 	if err := p.Err(); err != nil {
-		return v1.FeedPage{}, err
+		return err
 	}
 	if !s.Streams.TryAcquire(1) { // a read may wait, so it must not hold up queries
-		return v1.FeedPage{}, &apitype.UnavailableError{Reason: "too many concurrent event streams and reads of the feed"}
+		return &apitype.UnavailableError{Reason: "too many concurrent event streams and reads of the feed"}
 	}
 	defer s.Streams.Release(1)
 	q.Interrupt = s.Closing
-	page, err := s.service.Read(ctx, q)
+	page, err := s.service.Read(r.Context(), q)
 	if err != nil {
-		return v1.FeedPage{}, feedProblem(err)
+		return feedProblem(err)
 	}
-	out := v1.FeedPage{Records: make([]v1.FeedRecord, len(page.Records)), Cursor: page.Cursor.String(), More: page.More}
-	for i := range page.Records {
-		out.Records[i] = WireRecord(&page.Records[i])
+	cursor := page.Cursor.String()
+	var body []byte
+	if r.Header.Get("Accept") == v1.FeedLines && len(cursor) <= cursorHeaderMax {
+		w.Header().Set("Content-Type", v1.FeedLines)
+		w.Header().Set(v1.HeaderFeedCursor, cursor)
+		w.Header().Set(v1.HeaderFeedMore, strconv.FormatBool(page.More))
+		body = appendRecords(nil, page.Records, '\n')
+	} else {
+		w.Header().Set("Content-Type", "application/json")
+		body = bytes.TrimSuffix(appendRecords([]byte(`{"records":[`), page.Records, ','), []byte{','})
+		body = fmt.Appendf(body, "],\"cursor\":%q,\"more\":%t}\n", cursor, page.More)
 	}
-	return out, nil
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // the client is gone if this fails
+	return nil
 }
 
 func feedProblem(err error) error {

@@ -37,6 +37,7 @@ func AddRoutes(server *httpapi.Server, service *Library) {
 	})
 }
 
+// FirmwarePath is the route of the firmware files.
 const FirmwarePath = "/api/v1/firmware"
 
 const artefactPath = FirmwarePath + "/artefacts/{model}/{version}"

@@ -18,6 +18,7 @@ func (b *Service) Attributes(ctx context.Context, id string) (v1.DeviceAttribute
 	return v1.DeviceAttributes{Revision: a.Revision, Attributes: AttributeMap(a.Attributes)}, err
 }
 
+// AttributeMap returns attributes by key.
 func AttributeMap(list []telemetry.Attribute) map[string]string {
 	out := make(map[string]string, len(list))
 	for _, a := range list {

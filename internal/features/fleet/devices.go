@@ -40,6 +40,7 @@ func (b *Service) Device(ctx context.Context, id string) (v1.Device, error) {
 	return DescribeDevice(&d), err
 }
 
+// DescribeDevice returns the wire form of a device.
 func DescribeDevice(d *machine.Device) v1.Device {
 	out := v1.Device{ID: d.ID, FirstSeen: v1.Time(d.FirstSeen), LastSeen: v1.Time(d.LastSeen), Health: describeHealth(d)}
 	if len(d.Attributes) > 0 {

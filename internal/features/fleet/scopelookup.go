@@ -42,6 +42,7 @@ func (b *Service) Lookup(ctx context.Context, g *httpapi.GroupScope) Lookup {
 // Err returns the first error of the lookups.
 func (l Lookup) Err() error { return l.lookups.failure }
 
+// Once calls ask only for the first lookup of a key.
 func (l Lookup) Once(key string, ask func() (bool, error)) bool {
 	state := l.lookups
 	if result, known := state.results[key]; known || state.failure != nil {

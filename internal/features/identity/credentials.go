@@ -22,6 +22,7 @@ import (
 	"github.com/sluice-iot/sluice/shard/device/credentials"
 )
 
+// DeviceRegistry returns the registry of device credentials.
 func (b *Service) DeviceRegistry() *devices.Registry {
 	return &devices.Registry{Shards: b.Shards, Count: func() uint32 { return b.Meta.State().Shards }, Resized: func() bool { return b.Meta.State().Resized() }}
 }

@@ -151,6 +151,7 @@ func mostTelling(messages []v1.TestedMessage) (kept []v1.TestedMessage) {
 	return kept
 }
 
+// ExamplesMax bounds the examples of a trial.
 const ExamplesMax = 20
 
 // MappingChange has all mappings before and after a request.

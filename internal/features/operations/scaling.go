@@ -48,6 +48,7 @@ func (b *Service) loads(ctx context.Context) map[telemetry.NodeID]Load {
 	return coordinator.AskNodes(ctx, b.Coordinator, load, loadMax)
 }
 
+// RegisteredNodes returns an error unless all nodes are registered.
 func RegisteredNodes(st *meta.State, ids ...telemetry.NodeID) error {
 	for _, id := range ids {
 		if _, ok := st.Nodes[id]; !ok {

@@ -36,6 +36,7 @@ func (b *Service) Quarantined(ctx context.Context, q QuarantineQuery) ([]v1.Quar
 	return out[:min(q.Limit, len(out))], nil
 }
 
+// DescribeQuarantined returns the wire form of a quarantined message.
 func DescribeQuarantined(home telemetry.ShardID, m *quarantine.Message) v1.Quarantined {
 	return v1.Quarantined{ID: fmt.Sprintf("%d-%d", home, m.ID), Device: m.Device, Topic: m.Topic, Received: v1.Time(m.Received), Reason: m.Reason, Payload: m.Payload}
 }

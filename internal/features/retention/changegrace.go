@@ -66,6 +66,7 @@ func (b *Service) countSpared(ctx context.Context, limit time.Duration) (*spared
 	return out, nil
 }
 
+// GroupsOfDevices returns the groups of some devices.
 func (b *Service) GroupsOfDevices(ctx context.Context, ids []string) (map[string][]string, error) {
 	const idsPerQuery = 1000
 	groups := map[string][]string{}

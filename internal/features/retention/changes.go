@@ -19,10 +19,12 @@ import (
 	"github.com/sluice-iot/sluice/telemetry"
 )
 
+// StoredRules returns the rules in the settings.
 func (b *Service) StoredRules(ctx context.Context) (Rules, error) {
 	return Parse(b.Documents.Texts(ctx, Kind)[Kind])
 }
 
+// RetentionLimit returns store.retention as the time for which readings are kept.
 func (b *Service) RetentionLimit() store.Keep {
 	limit, replicated := limits.InForce(b.Meta.State())["store.retention"]
 	if !replicated {
@@ -31,6 +33,7 @@ func (b *Service) RetentionLimit() store.Keep {
 	return cmp.Or(store.Keep(limit), store.Forever)
 }
 
+// DescribeRetention returns the wire form of rules.
 func DescribeRetention(rules Rules) []v1.RetentionRule {
 	list := []v1.RetentionRule{}
 	for _, s := range rules.Selectors() {

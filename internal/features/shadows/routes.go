@@ -120,7 +120,10 @@ func (s *routes) shadowRoutes() {
 		Parameters: []*huma.Param{httpapi.PathParam("thing", "device"), httpapi.QueryParam("nextToken", "token from the previous page", httpapi.StringSchema()),
 			httpapi.QueryParam("pageSize", "1 to 100", &huma.Schema{Type: huma.TypeInteger, Default: namesPage})},
 		Responses: map[string]*huma.Response{"200": httpapi.JSONResponse[namedShadows](s.Server, "One page of results")},
-	}, httpapi.ThingRoute{rbac.Viewer, func(p *httpapi.Params) string { return shadowstate.ID{Thing: p.Path("thing")}.Topic() + "/get" }, s.listThingShadows})
+	}, httpapi.ThingRoute{
+		Role: rbac.Viewer, Handle: s.listThingShadows,
+		Topic: func(p *httpapi.Params) string { return shadowstate.ID{Thing: p.Path("thing")}.Topic() + "/get" },
+	})
 }
 
 func (s *routes) thingShadowRoute(op shadowstate.Operation, method string, role rbac.Role) {

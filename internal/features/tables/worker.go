@@ -16,7 +16,7 @@ import (
 
 const (
 	// writeInterval spaces the transactions of a table without a window.
-	writeInterval = 2 * time.Second
+	writeInterval = 3 * time.Second
 	// commitInterval spaces the commits to the feed, each of which is a log entry per shard.
 	commitInterval = 10 * time.Second
 	// idleInterval spaces the transactions that have only a position.

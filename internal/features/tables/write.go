@@ -20,9 +20,13 @@ const (
 	// batchAgeMax is the age from which the policy compresses a chunk.
 	batchAgeMax = 24 * time.Hour
 
-	beginBatches = `set local timescaledb.enable_direct_compress_copy = on; set local timescaledb.enable_direct_compress_copy_sort_batches = on;
+	beginBatches = `set local timescaledb.enable_direct_compress_copy = on; set local timescaledb.enable_direct_compress_copy_sort_batches = %t;
 		set local timescaledb.enable_direct_compress_copy_client_sorted = off; set local timescaledb.enable_direct_compress_auto_segmentby = off`
 	endBatches = "set local timescaledb.enable_direct_compress_copy = off"
+	// selectSorted reports whether rows by device and time are in the order of the batches, so that the server need not sort them.
+	selectSorted = `select coalesce(bool_and(coalesce(segmentby = $2 and orderby in ($3, quote_ident($3)), false)), false) from (
+		select segmentby, orderby from timescaledb_information.hypertable_compression_settings where hypertable = to_regclass($1)
+		union select segmentby, orderby from timescaledb_information.chunk_compression_settings where hypertable = to_regclass($1)) s`
 	// liftLimit lets a statement change any number of compressed rows.
 	liftLimit = "set local timescaledb.max_tuples_decompressed_per_dml_transaction = 0"
 )
@@ -84,6 +88,7 @@ func (w *writer) run(ctx context.Context, rows []row) error {
 			return err
 		}
 	}
+	slices.SortFunc(fresh, func(a, b row) int { return cmp.Compare(a[0].time, b[0].time) }) // the index on the time only grows at its end
 	if err := w.store(ctx, fresh, w.copy); err != nil {
 		return err
 	}
@@ -155,7 +160,11 @@ func (w *writer) copyBatches(ctx context.Context, rows []row) (others []row, err
 	if len(batches) == 0 {
 		return others, nil
 	}
-	if err := w.db.exec(ctx, beginBatches); err != nil {
+	var sorted bool
+	if err := w.db.conn.QueryRow(ctx, selectSorted, w.db.table, w.db.def.DeviceColumn, w.db.def.TimeColumn).Scan(&sorted); err != nil {
+		return nil, err
+	}
+	if err := w.db.exec(ctx, fmt.Sprintf(beginBatches, !sorted)); err != nil {
 		return nil, err
 	}
 	if err := w.copy(ctx, batches); err != nil {

@@ -69,7 +69,7 @@ func (b *Service) lettersOf(ctx context.Context, q *TraceQuery) <-chan foundLett
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
 		defer cancel()
-		list, err := deadletters.Letters{b.Database}.DeadLetters(ctx, deadletters.DeadLetterQuery{Device: q.Device, From: q.From, To: math.MaxInt64, Limit: lettersMax})
+		list, err := deadletters.Letters{DB: b.Database}.DeadLetters(ctx, deadletters.DeadLetterQuery{Device: q.Device, From: q.From, To: math.MaxInt64, Limit: lettersMax})
 		found <- foundLetters{list, err}
 	}()
 	return found

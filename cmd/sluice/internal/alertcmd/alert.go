@@ -139,7 +139,7 @@ func row(a *v1.Alert) []string {
 	if reading := describeReading(&a.Anomaly); reading != "" {
 		detail += ": " + reading
 	}
-	if why := a.EndReason.Withdrawal(); why != "" {
+	if why := a.EndReason.WithdrawalOf(a.Normal); why != "" {
 		detail += " (not recovered: " + why + ")"
 	}
 	if !strings.Contains(detail, a.Sensor) {

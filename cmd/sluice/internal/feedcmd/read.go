@@ -1,18 +1,16 @@
 package feedcmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/sluice-iot/sluice/api/client"
 	v1 "github.com/sluice-iot/sluice/api/v1"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/connect"
-	"github.com/sluice-iot/sluice/cmd/sluice/internal/listing"
 	"github.com/sluice-iot/sluice/cmd/sluice/internal/output"
 	"github.com/sluice-iot/sluice/internal/lib/retry"
 	"github.com/sluice-iot/sluice/telemetry"
@@ -80,15 +78,15 @@ func (c *readCmd) print(ctx context.Context, cl *client.Client, q *client.FeedQu
 	}
 	for c.Limit == 0 || *printed < c.Limit {
 		q.Limit = min(pageRecords, cmp.Or(max(0, c.Limit-*printed), pageRecords))
-		page, err := cl.ReadFeed(ctx, c.Name, *q)
+		lines, page, err := cl.ReadFeedLines(ctx, c.Name, *q)
 		if err != nil {
 			return err
 		}
-		if err := printRecords(page.Records); err != nil {
+		if err := printLines(lines); err != nil {
 			return outputError{err}
 		}
 		moved := page.Cursor != q.Cursor
-		q.Cursor, *printed = page.Cursor, *printed+len(page.Records)
+		q.Cursor, *printed = page.Cursor, *printed+bytes.Count(lines, []byte{'\n'})
 		if moved {
 			if err := c.commit(ctx, cl, q.Cursor); err != nil {
 				return err
@@ -114,15 +112,9 @@ func (c *readCmd) commit(ctx context.Context, cl *client.Client, cursor string) 
 	return cl.CommitFeed(ctx, c.Name, cursor)
 }
 
-func printRecords(records []v1.FeedRecord) error {
-	return listing.BufferedAs("json", func(w io.Writer) error {
-		enc := json.NewEncoder(w)
-		enc.SetEscapeHTML(false)
-		for i := range records {
-			if err := enc.Encode(&records[i]); err != nil {
-				return fmt.Errorf("write output: %w", err)
-			}
-		}
-		return nil
-	})
+func printLines(lines []byte) error {
+	if _, err := output.OutputFor("json").Write(lines); err != nil {
+		return fmt.Errorf("write output: %w", err)
+	}
+	return nil
 }

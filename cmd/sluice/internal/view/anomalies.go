@@ -39,7 +39,7 @@ func detail(a *v1.Anomaly) string {
 	if a.Detail == "" {
 		return "-"
 	}
-	if why := a.EndReason.Withdrawal(); why != "" {
+	if why := a.EndReason.WithdrawalOf(a.Normal); why != "" {
 		return output.Printable(a.Detail) + " (not recovered: " + why + ")"
 	}
 	return output.Printable(a.Detail)

@@ -37,7 +37,7 @@ func summary(a *alertlog.Alert) string {
 	if a.Past() {
 		text += " (past)"
 	}
-	if why := a.EndReason.Withdrawal(); why != "" {
+	if why := a.EndReason.WithdrawalOf(a.Normal); why != "" {
 		text += " (not recovered: " + why + ")"
 	}
 	typed, verb := a.Typed(), "="

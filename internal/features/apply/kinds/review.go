@@ -190,6 +190,7 @@ func (r *reviewer) undeliveredAlerts(ctx context.Context, name string) (int, err
 	return 0, errors.New("no node is sending notifications")
 }
 
+// PreviewMembers returns the warnings for a change of the members of a group.
 func (d Declared) PreviewMembers(ctx context.Context, group string, ids []string, member bool) (warnings []string, _ error) {
 	d = d.begin(&v1.ApplyRequest{}, apply.Literal)
 	g := d.groups

@@ -31,7 +31,7 @@ func (b *Service) serveComparisons() {
 // reviewSeries reports the series that changed mappings no longer store, and returns them by device.
 func (r *reviewer) reviewSeries(ctx context.Context) map[string][]string {
 	changes := r.changesOf("mapping")
-	change := mappings.MappingChange{r.Documents.Base(ctx, meta.Mappings), r.Documents.Texts(ctx, meta.Mappings)}
+	change := mappings.MappingChange{Before: r.Documents.Base(ctx, meta.Mappings), After: r.Documents.Texts(ctx, meta.Mappings)}
 	if len(changes) == 0 || len(change.Before) == 0 || r.MappingService.Mapper == nil {
 		return nil
 	}

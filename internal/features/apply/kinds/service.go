@@ -103,6 +103,7 @@ func (d Declared) begin(req *v1.ApplyRequest, mode apply.Mode) Declared {
 
 func (d Declared) allKinds() apply.Kinds { return d.begin(&v1.ApplyRequest{}, apply.Declared).kinds() }
 
+// Kinds describes the kinds of settings.
 func (d Declared) Kinds() (list []v1.SettingKind) {
 	for _, k := range d.allKinds() {
 		k.Owners = true
@@ -111,6 +112,7 @@ func (d Declared) Kinds() (list []v1.SettingKind) {
 	return list
 }
 
+// Export returns the settings of a kind, without secrets.
 func (d Declared) Export(ctx context.Context, kind string) ([]v1.Setting, error) {
 	if err := d.catchUp(ctx); err != nil {
 		return nil, err
@@ -127,6 +129,7 @@ func (d Declared) Export(ctx context.Context, kind string) ([]v1.Setting, error)
 	return list, err
 }
 
+// OwnedKinds lists the kinds of which an owner has settings.
 func (d Declared) OwnedKinds(ctx context.Context, owner string) (names []string, _ error) {
 	if err := d.catchUp(ctx); err != nil {
 		return nil, err
@@ -151,18 +154,22 @@ func (d Declared) OwnedKinds(ctx context.Context, owner string) (names []string,
 // applyTimeout ends the waits for unresponsive nodes, one per change, before the client gives up.
 const applyTimeout = 55 * time.Second
 
+// Apply makes the settings equal to those of a request.
 func (d Declared) Apply(ctx context.Context, req *v1.ApplyRequest) (v1.ApplyResult, error) {
 	return d.run(ctx, req, apply.Declared)
 }
 
+// Plan returns the changes of a request whose secrets are not known.
 func (d Declared) Plan(ctx context.Context, req *v1.ApplyRequest) (v1.ApplyResult, error) {
 	return d.run(ctx, req, apply.Blind)
 }
 
+// Preview returns the changes of a request with literal secrets.
 func (d Declared) Preview(ctx context.Context, req *v1.ApplyRequest) (v1.ApplyResult, error) {
 	return d.run(ctx, req, apply.Literal)
 }
 
+// Disown removes the owners of a setting.
 func (d Declared) Disown(ctx context.Context, id v1.SettingID) error {
 	return apply.Disown(ctx, d.Documents, id)
 }
