@@ -49,6 +49,15 @@ func (s *Server) addOwnRoutes() {
 	s.Admit(Public, "GET", "/openapi.json")
 }
 
+// OrJSON adds another form of the JSON body to a response.
+func OrJSON[B any](s *Server, response *huma.Response) {
+	body := response.Content["application/json"]
+	if body.Schema.AnyOf == nil {
+		body.Schema = &huma.Schema{AnyOf: []*huma.Schema{body.Schema}}
+	}
+	body.Schema.AnyOf = append(body.Schema.AnyOf, JSONResponse[B](s, "").Content["application/json"].Schema)
+}
+
 // JSONResponse describes the answer of a plain route.
 func JSONResponse[B any](s *Server, description string) *huma.Response {
 	t := reflect.TypeFor[B]()

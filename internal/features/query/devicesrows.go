@@ -27,8 +27,8 @@ const (
 
 func (s *routes) devicesRoutes() {
 	ok := httpapi.JSONResponse[v1.DeviceReadingList](s.Server, "Readings ordered by device and time, or a DeviceBucketList if step is set, or a GroupBucketList with by; the Link header with rel=next points to the next page")
-	httpapi.JSONResponse[v1.DeviceBucketList](s.Server, "") // names its schema
-	httpapi.JSONResponse[v1.GroupBucketList](s.Server, "")
+	httpapi.OrJSON[v1.DeviceBucketList](s.Server, ok)
+	httpapi.OrJSON[v1.GroupBucketList](s.Server, ok)
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvDevice + csvHeader + "pump-7,2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.RegisterPlain(rbac.Viewer, huma.Operation{
 		OperationID: "devices-readings", Method: http.MethodGet, Path: "/api/v1/readings", Summary: "Query readings of multiple devices, including unflushed readings",

@@ -32,7 +32,7 @@ const csvDevice = "device_id," // before the header of an answer about several d
 
 func (s *routes) readingRoutes() {
 	ok := httpapi.JSONResponse[v1.ReadingList](s.Server, "Readings in time order, or a BucketList if step is set; the Link header with rel=next points to the next page")
-	httpapi.JSONResponse[v1.BucketList](s.Server, "") // names its schema
+	httpapi.OrJSON[v1.BucketList](s.Server, ok)
 	ok.Content["text/csv"] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}, Example: csvHeader + "2026-01-23T15:24:46.123456Z,temperature,21.52,0.13,0\n"}
 	s.RegisterPlain(rbac.Viewer, huma.Operation{
 		OperationID: "readings", Method: http.MethodGet, Path: "/api/v1/devices/{id}/readings", Summary: "Query a device's readings, including unflushed readings",

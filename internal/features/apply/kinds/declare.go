@@ -263,7 +263,7 @@ func (d Declared) reviewRetention(ctx context.Context, _ string, before, _ reten
 	if err != nil {
 		return apply.Review{}, err
 	}
-	risk := fmt.Sprintf("a shorter retention permanently deletes readings (with the present groups, at least %d of %d devices at once)",
+	risk := fmt.Sprintf("a shorter retention permanently deletes readings (with the present groups, at least %d readings of %d devices at once)",
 		effect.Readings, effect.Devices)
 	return apply.Review{Risk: retention.WithWarnings(risk, effect.Warnings)}, nil
 }
