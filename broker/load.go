@@ -96,10 +96,10 @@ func (b *Broker) sample() {
 		return
 	}
 	defer b.running.Done()
-	now, totals := time.Now(), b.totals()
 	l := &b.load
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	now, totals := time.Now(), b.totals()
 	if minutes := now.Sub(l.at).Minutes(); !l.at.IsZero() && minutes > 0 {
 		for i := range totals {
 			rate := (totals[i] - l.totals[i]) / minutes
