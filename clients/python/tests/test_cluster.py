@@ -2,6 +2,8 @@
 
 import os
 import signal
+import subprocess
+import sys
 from datetime import datetime, timedelta
 
 import numpy as np
@@ -35,6 +37,25 @@ def test_wide_frame_round_trips(client):
     pd.testing.assert_frame_equal(got.loc["007"].fillna({"mode": "-"}), expected, check_exact=True, check_names=False, check_freq=False)
     assert client.write(got) == sluice.WriteResult(duplicate=3)
     assert list(client.readings("007", sensors="a, b°", start="2026-10-25 00:01").value) == [1e-300]
+
+
+def test_application_methods(client):
+    client.write(pd.DataFrame({"mode": ["eco", "eco", "boost"], "kw": [1.0, 2.0, 3.0]}, minutes(3)), device="app-1")
+    assert {row["sensor"]: row.get("text", row["value"]) for row in client.latest("app-1")} == {"kw": 3, "mode": "boost"}
+    assert [device["id"] for device in client.devices('id like "app-*"')] == ["app-1"]
+    assert client.device("app-1")["attributes"]["mode"] == "boost"
+    assert [(x["state"], x["readings"]) for x in client.timeline("app-1", "mode", start=START)] == [("eco", 2), ("boost", 1)]
+    assert list(client.alerts("app-1", open=True, rule="none", start="2h")) == []
+    assert client.request("GET", "/latest", query={"devices": "app-1"})["readings"][0]["value"] == 3
+    client.delete_readings("app-1", "kw", start=START, end=minutes(3)[2])
+    assert list(client.readings("app-1").value) == [3]
+    client.delete_device("app-1", data=True)
+    assert list(client.devices('id like "app-*"')) == []
+
+
+def test_pandas_is_imported_only_for_frames():
+    program = "import sluice, sys; c = sluice.Client(); c.latest(); list(c.alerts(start='2h')); assert 'pandas' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def test_long_frame_keeps_repeated_times_and_status(client):

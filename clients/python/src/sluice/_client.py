@@ -1,5 +1,7 @@
 """The public operations."""
 
+from __future__ import annotations
+
 import io
 import os
 import ssl
@@ -9,14 +11,13 @@ from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any, Literal, Self, cast
 
-import pandas as pd
-
 from . import _feed, _frames, _replace, _times, _write
 from ._errors import warn
 from ._frames import names
+from ._pandas import pd
 from ._times import duration, instant
 from ._transport import Transport, decode, form, path
-from ._types import JSON, Command, Names, Shadow, Step, Time, WriteResult
+from ._types import JSON, Alert, Command, Device, Interval, Latest, Names, Shadow, Step, Time, WriteResult
 
 DEVICES_MAX = 1000  # in a request
 PAGE_BUCKETS = 100_000
@@ -161,6 +162,49 @@ class Client:
         if create:
             self._transport.call("PUT", route, {"from": create})
         return _feed.batches(self._transport, route, {"limit": limit}, cursor, follow)
+
+    def latest(self, devices: Names | None = None, *, where: str | None = None, sensors: Names | None = None) -> list[Latest]:
+        """Returns the latest number or text of each sensor."""
+        queries = _selections(devices, where, sensors, None, None, None)
+        return [cast(Latest, row) for query in queries for row in self.items("latest", "readings", query | {"include": "text"})]
+
+    def devices(self, where: str | None = None) -> Iterator[Device]:
+        """Yields the devices that match an expression, with their attributes."""
+        return cast(Iterator[Device], self.items("devices", "devices", {"where": names(where, "where")}))
+
+    def device(self, device: str) -> Device:
+        """Returns a device with its attributes and latest values."""
+        return cast(Device, self._transport.call("GET", path("devices", device)))
+
+    def alerts(
+        self,
+        device: str | None = None,
+        *,
+        open: bool | None = None,
+        rule: str | None = None,
+        start: Time | None = None,
+        end: Time | None = None,
+        tz: str | None = None,
+    ) -> Iterator[Alert]:
+        """Yields the alerts that were open between start and end, newest first."""
+        query = {"device": names(device, "device"), "rule": names(rule, "rule"), "from": instant(start, tz), "to": instant(end, tz)}
+        return cast(Iterator[Alert], self.items("alerts", "alerts", query | {"open": None if open is None else str(open).lower()}))
+
+    def timeline(
+        self, device: str, sensor: str, *, start: Time | None = None, end: Time | None = None, tz: str | None = None
+    ) -> Iterator[Interval]:
+        """Yields the periods in which a sensor had one state."""
+        query = {"sensor": sensor, "from": instant(start, tz), "to": instant(end, tz)}
+        return cast(Iterator[Interval], self.items(path("devices", device, "states"), "states", query))
+
+    def delete_device(self, device: str, *, data: bool = False) -> None:
+        """Deletes a device with its credentials and session. With data, its readings are deleted permanently too."""
+        self._transport.call("DELETE", path("devices", device), {"data": "true" if data else None})
+
+    def delete_readings(self, device: str, sensor: str, *, start: Time, end: Time, tz: str | None = None) -> None:
+        """Permanently deletes the readings of a sensor from start until before end. A retry could delete corrections, so there is none."""
+        query = {"sensor": sensor, "from": instant(start, tz), "to": instant(end, tz)}
+        self._transport.call("DELETE", path("devices", device, "readings"), query, retry=False)
 
     def shadow(self, device: str, name: str | None = None) -> Shadow:
         """Returns the classic or a named shadow."""

@@ -1,8 +1,10 @@
 """Finds the column that separates conflicting values of one series and time, by the rule of the Go package collision."""
 
+from __future__ import annotations
+
 from collections.abc import Hashable
 
-import pandas as pd
+from ._pandas import pd
 
 
 def separates(rows: pd.DataFrame, keys: list[str], value: Hashable, field: Hashable, stored: bool) -> bool:

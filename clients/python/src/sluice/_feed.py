@@ -1,12 +1,13 @@
 """Reads the feed of accepted readings."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
 from http import HTTPStatus
 
-import pandas as pd
-
 from . import _frames
 from ._errors import HTTPError, warn
+from ._pandas import pd
 from ._transport import Transport
 from ._types import JSON, Record
 

@@ -1,9 +1,10 @@
 """Converts query arguments to parameters, and results to frames."""
 
+from __future__ import annotations
+
 import json
 
-import pandas as pd
-
+from ._pandas import pd
 from ._types import JSON, Names
 
 

@@ -1,5 +1,7 @@
 """Replaces stored readings by those of a corrected frame, and restores them after a failure."""
 
+from __future__ import annotations
+
 import io
 import os
 import tempfile
@@ -7,10 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-import pandas as pd
-
 from . import _write
 from ._errors import Error, HTTPError
+from ._pandas import pd
 from ._times import instant
 from ._transport import Transport, encode, form, path
 from ._types import Time, WriteResult

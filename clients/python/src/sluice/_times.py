@@ -1,16 +1,17 @@
 """Reads times and steps as the command line and pandas do. Ambiguous times are refused, and ambiguous steps cause a warning."""
 
+from __future__ import annotations
+
 import re
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
-import pandas as pd
-
 from ._errors import warn
+from ._pandas import pd
 from ._types import Step, Time
 
 _PART = re.compile(r"(\d+(?:\.\d+)?)?(us|ms|s|min|m|h|H|d|D)")
-_UNITS = {"m": "min", "H": "h", "d": "D"}
+_UNITS = {"us": "microseconds", "ms": "milliseconds", "s": "seconds", "min": "minutes", "m": "minutes", "h": "hours", "d": "days"}
 _WEEKS = ("1w", "W", "1W", "W-SUN")  # from Monday to Sunday
 _MONTHS = re.compile(r"(\d*)(mo|MS|ME|QS|QE|YS|YE)(?:-JAN(?<=S-JAN)|-DEC(?<=E-DEC))?")
 _MONTHS_IN = {"m": 1, "M": 1, "Q": 3, "Y": 12}
@@ -20,7 +21,7 @@ def _length(text: str) -> timedelta | None:
     """Returns None unless the text is a length such as 90m, 1d12h or 15min."""
     if not re.fullmatch(r"(\d[\d.]*[a-zA-Z]+)+|s|min|h|H|D", text) or _PART.sub("", text):
         return None
-    return sum((pd.Timedelta(f"{n or 1}{_UNITS.get(unit, unit)}") for n, unit in _PART.findall(text)), timedelta())
+    return sum((timedelta(**{_UNITS[unit.lower()]: float(n or 1)}) for n, unit in _PART.findall(text)), timedelta())
 
 
 def instant(when: Time | None, tz: str | None) -> str | None:
@@ -30,6 +31,8 @@ def instant(when: Time | None, tz: str | None) -> str | None:
         return _parse(when.strip(), tz)
     if isinstance(when, timedelta):
         return (datetime.now(UTC) - abs(when)).isoformat()
+    if isinstance(when, datetime) and when.tzinfo is not None:
+        return when.isoformat()
     if pd.api.types.is_number(when) or isinstance(when, datetime) and when.tzinfo is None and tz is None:
         raise ValueError(f"the time {when} is ambiguous: use a datetime with a time zone, or pass tz")
     return _localized(when, tz)
@@ -56,7 +59,7 @@ def _parse(text: str, tz: str | None) -> str | None:
 
 def duration(length: Step | None) -> str | None:
     """Returns a fixed length. The cluster reads or refuses a text of another form."""
-    if isinstance(length, pd.offsets.BaseOffset):
+    if not isinstance(length, str | timedelta | None) and isinstance(length, pd.offsets.BaseOffset):
         length = length.freqstr
     if isinstance(length, str):
         length = _length(length) or length
@@ -69,7 +72,7 @@ def duration(length: Step | None) -> str | None:
 
 def step(length: Step) -> str | None:
     """Returns the step of buckets. Days, weeks and months follow the calendar."""
-    if isinstance(length, pd.offsets.BaseOffset):
+    if not isinstance(length, str | timedelta | None) and isinstance(length, pd.offsets.BaseOffset):
         length = length.freqstr
     if length == timedelta(weeks=1):
         warn('a step of 7 days begins on Monday: write "1w" for that, or "7d" to begin on Thursday')

@@ -108,7 +108,7 @@ class Transport:
     def call(
         self, method: str, route: str, query: Mapping[str, Any] = {}, body: Any = None, headers: Mapping[str, str] = {}, retry: bool = True
     ) -> JSON:
-        target = f"/api/v1/{route}?{form(query)}".removesuffix("?")
+        target = f"/api/v1/{route.removeprefix('/api/v1').lstrip('/')}?{form(query)}".removesuffix("?")
         return decode(self.send(method, target, None if body is None else encode(body), headers, retry))
 
 

@@ -5,12 +5,12 @@ from dataclasses import dataclass, field
 from datetime import date, timedelta
 from typing import Any, NotRequired, TypeAlias, TypedDict
 
-import pandas as pd
+from ._pandas import pd
 
 JSON: TypeAlias = dict[str, Any]
 Names: TypeAlias = str | Iterable[str]
 Time: TypeAlias = str | date | timedelta  # a timedelta is that long ago
-Step: TypeAlias = str | timedelta | pd.offsets.BaseOffset
+Step: TypeAlias = "str | timedelta | pd.offsets.BaseOffset"
 
 
 class Record(TypedDict):
@@ -24,6 +24,45 @@ class Record(TypedDict):
     score: float
     quality: NotRequired[int]
     received: str
+
+
+class Reading(TypedDict):
+    time: str
+    sensor: str
+    value: float | None
+    text: NotRequired[str]
+    unit: NotRequired[str]
+    condition: NotRequired[str]
+
+
+class Latest(Reading):
+    device_id: str
+
+
+class Device(TypedDict):
+    id: str
+    first_seen: str
+    last_seen: str
+    attributes: NotRequired[dict[str, str]]
+    latest: NotRequired[list[Reading]]
+    states: NotRequired[list[Reading]]
+
+
+class Alert(TypedDict):
+    id: str
+    kind: str
+    device_id: str
+    sensor: str
+    opened: str
+    closed: str | None
+    severity: float
+    cause: str
+    rule: NotRequired[str]
+    detail: NotRequired[str]
+    end_reason: NotRequired[str]
+
+
+Interval = TypedDict("Interval", {"from": str, "to": str | None, "state": str, "kind": str, "readings": int})
 
 
 class Shadow(TypedDict):

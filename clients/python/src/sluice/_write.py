@@ -1,5 +1,7 @@
 """Writes frames as telemetry messages."""
 
+from __future__ import annotations
+
 import math
 import uuid
 from collections.abc import Hashable, Iterator
@@ -7,10 +9,9 @@ from decimal import Decimal
 from numbers import Integral
 from typing import Any
 
-import pandas as pd
-
 from . import _collisions
 from ._errors import HTTPError, WriteError, warn
+from ._pandas import pd
 from ._transport import Transport, decode, encode
 from ._types import JSON, WriteResult
 
