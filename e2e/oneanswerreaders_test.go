@@ -169,6 +169,8 @@ var answerExempt = map[string]string{
 	"internal/features/models":                         "passes its rows through interpret.Validity, and publishes outputs without faults",
 	"shard/query/devicescan":                           "is a source of scans",
 	"internal/features/quarantine":                     "replays messages that have come another way",
+	"internal/features/clients":                        "passes a payload to the broker, like the input mqtt",
+	"internal/features/fleet/deleteretained.go":        "publishes empty retained messages, not readings",
 	"internal/edge/fieldbus":                           "publishes JSON to the queue, like the input edge",
 	"internal/features/shadows/state":                  "publishes JSON to the intake, like the input http",
 	"internal/edge/monitor":                            "publishes alerts, not readings",

@@ -100,7 +100,7 @@ table:
   description: A table in PostgreSQL or TimescaleDB with a column for each sensor
   guide: guides/tables.md
   example: |
-    url: {env: TABLE_URL}
+    url: {env: URL}
     retention: 90d
 sink:
   description: Writes readings to Kafka or NATS
