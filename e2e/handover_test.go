@@ -70,6 +70,7 @@ func TestADeviceThatChangesHandsKeepsTheDataOfItsOwnersApart(t *testing.T) {
 		}
 		admin.run(0, "{kind: rule, name: high, spec: {condition: power > 1}}", "apply -f -")
 		use(firstCard, firstPower)
+		root.asRoot("POST /api/v1/devices/charger/shadow", fmt.Sprintf(`{"state":{"reported":{"card":%q}}}`, firstCard))
 		admin.run(0, "", "group add first charger")
 		first.expect(200, "GET /api/v1/devices/charger/readings", "", firstPower)
 
@@ -77,6 +78,7 @@ func TestADeviceThatChangesHandsKeepsTheDataOfItsOwnersApart(t *testing.T) {
 		admin.run(0, "", "group add second charger")
 		second.expect(200, "GET /api/v1/devices/charger", "")
 		second.readsNothingOf(since, firstCard, firstPower)
+		second.expect(403, "GET /api/v1/devices/charger/shadow", "", "grant-history")
 		second.expect(200, "GET /api/v1/device-count?where="+url.QueryEscape(`attributes.card = "`+firstCard+`"`), "", ":0")
 		use(secondCard, secondPower)
 
@@ -105,6 +107,7 @@ func TestADeviceThatChangesHandsKeepsTheDataOfItsOwnersApart(t *testing.T) {
 		second.expect(403, "POST /api/v1/groups/renamed/grant-history", `{"devices":["charger"]}`)
 		admin.run(0, "", "group grant-history renamed charger")
 		second.expect(200, "GET /api/v1/devices/charger/readings", "", firstPower, secondPower)
+		second.expect(200, "GET /api/v1/devices/charger/shadow", "", firstCard)
 
 		admin.run(0, "", "device delete charger --confirm")
 		admin.run(0, "", "group add third charger")

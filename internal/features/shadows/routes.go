@@ -31,7 +31,7 @@ func AddRoutes(server *httpapi.Server, service *shadowstate.Service) {
 	s := &routes{Server: server, service: service}
 	s.shadowRoutes()
 
-	access := httpapi.Access{Action: rbac.PermitShadows, Confine: httpapi.ByPath}
+	access := httpapi.Access{Action: rbac.PermitShadows, Confine: byWholeHistory}
 	s.Admit(access, "GET POST PATCH DELETE", httpapi.DevicePath+"/shadow", httpapi.DevicePath+"/shadows/{name}")
 	s.Admit(access, "GET POST DELETE", "/things/{thing}/shadow")
 	s.Admit(access, "GET", httpapi.DevicePath+"/shadows", "/api/things/shadow/ListNamedShadowsForThing/{thing}")
@@ -233,3 +233,18 @@ func (s *routes) listThingShadows(w http.ResponseWriter, r *http.Request, p *htt
 // gatewaySecret matches a password or its hash, or a URL with a user, in the shadow of a gateway. The configuration is withheld
 // instead of redacted, because clients compare its digest with the agent's.
 var gatewaySecret = regexp.MustCompile(`password(_hash)?[\\"']*\s*:|://[^\s/"]+@|\w:[^\s/"]+@|PRIVATE KEY`)
+
+// byWholeHistory is httpapi.ByPath for a caller who may read all earlier data of the device. A shadow has no dates, so it can
+// hold the values of a former owner.
+func byWholeHistory(g *httpapi.GroupScope, r *http.Request) error {
+	if err := httpapi.ByPath(g, r); err != nil {
+		return err
+	}
+	id := httpapi.FirstPathValue(r)
+	dated, err := g.Periods(r.Context(), id)
+	if err != nil || dated[id] == nil {
+		return err
+	}
+	return httpapi.Problemf(http.StatusForbidden, "the shadows of device %s may have values from before it joined your groups: "+
+		"use a token without groups, or ask an administrator for sluice group grant-history", id)
+}
